@@ -27,7 +27,7 @@ impl DaemonParts {
             tokio::spawn(membership::look_for_others(store, own.clone(), host.clone(), here));
         }
         tokio::spawn(self.sampler.clone().run());
-        tokio::spawn(tend_sessions(self.local.clone()));
+        tokio::spawn(tend_sessions(self.local.clone(), self.health.clone()));
         tokio::spawn(keep_task_counts(self.local.clone()));
         tokio::spawn(start_late_bricks(self.local.clone()));
         tokio::spawn(self.health.clone().follow());

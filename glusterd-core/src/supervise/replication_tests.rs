@@ -144,6 +144,29 @@ async fn a_monitor_that_does_not_start_is_named() {
     assert!(failed.len() == 1 && failed[0].contains("The monitor of node3::sv"), "{failed:?}");
 }
 
+#[tokio::test]
+async fn a_clock_that_is_off_is_named() {
+    let mut node = ReplicatingNode::new();
+    node.volume.sessions[0].set("sync-method", Some("tarssh"));
+    node.be(ReplicationState::Started).await;
+    let view = sample::view(vec![node.volume.clone()]);
+    let check = async |clock_ahead_s: i64, synced_ahead_s: u64, want: &[&str]| {
+        let synced = node.host.unix_time_s() + synced_ahead_s;
+        let report = format!(r#"{{"worker_status": "Active", "last_synced": {synced}}}"#);
+        let path = format!("{FOLDER}/brick_%2Fbricks%2Fa.status");
+        node.host.write(&path, report.as_bytes()).await.unwrap();
+        node.supervisor.examine_sessions(&view, clock_ahead_s).await;
+        let troubled = node.supervisor.troubled_sessions(&view);
+        assert_eq!(troubled.iter().map(|one| one.why).collect::<Vec<_>>(), want);
+    };
+    check(3, 3, &[]).await;
+    check(-60, 0, &["Clock is off"]).await;
+    check(0, 0, &[]).await;
+    // All clocks were set back, or that of a node alone in its pool.
+    check(0, 3600, &["Clock is off"]).await;
+    check(0, 0, &[]).await;
+}
+
 /// Its monitor writes logs as root, in a folder where a group of users may write.
 #[tokio::test]
 async fn nothing_is_logged_where_somebody_else_has_been_first() {

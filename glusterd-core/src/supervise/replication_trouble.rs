@@ -15,6 +15,8 @@ use tokio::time::Instant;
 const LOOK: Duration = Duration::from_secs(30);
 /// Between two looks at rsync, which changes with the installed packages.
 const LOOK_AT_RSYNC: Duration = Duration::from_secs(3600);
+/// Seconds. Changes are dated by their changelog, and a brick begins a new one this often.
+const CLOCK_OFF_MAX_S: u64 = 15;
 const BOUND: Duration = Duration::from_secs(20);
 const OUTPUT_BYTES_MAX: u64 = 4096;
 
@@ -28,17 +30,26 @@ pub struct TroubledSession {
 }
 
 impl Supervisor {
-    /// Looks at all sessions that should run here, not too often.
-    pub async fn examine_sessions(&self, view: &View) {
+    /// Looks at all sessions that should run here, not too often. `clock_ahead_s`: this node's clock against the
+    /// pool's.
+    pub async fn examine_sessions(&self, view: &View, clock_ahead_s: i64) {
         for volume in view.started().filter(|volume| volume.local_bricks(view.me).next().is_some())
         {
             let started = |one: &&ReplicationSession| one.state == ReplicationState::Started;
             for session in volume.sessions.iter().filter(started) {
                 let key = (volume.name.clone(), session.secondary.folder(&volume.name));
                 let is_failing = self.is_failing(view, volume, session, &key).await;
-                let trouble = match is_failing {
-                    true => self.trouble_of_login(session, &key).await,
-                    false => self.trouble_of_sync(session, &key).await,
+                let is_clock_off = clock_ahead_s.unsigned_abs() > CLOCK_OFF_MAX_S
+                    || self.has_synced_future(view, volume, session).await;
+                let trouble = match (is_failing, is_clock_off) {
+                    (true, _) => match self.trouble_of_login(session, &key).await {
+                        Some(Some(SessionTrouble::WorkersFail)) if is_clock_off => {
+                            Some(Some(SessionTrouble::ClockOff))
+                        }
+                        found => found,
+                    },
+                    (false, true) => Some(Some(SessionTrouble::ClockOff)),
+                    (false, false) => self.trouble_of_sync(session, &key).await,
                 };
                 if let Some(trouble) = trouble {
                     self.note_trouble(volume, session, &key, trouble);
@@ -63,6 +74,22 @@ impl Supervisor {
         }
         for (_, brick) in volume.local_bricks(view.me) {
             if self.worker_report(volume, session, &brick.path).await.worker_status == "Faulty" {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Whether a worker has sent changes of a time that this node's clock has not reached.
+    async fn has_synced_future(
+        &self,
+        view: &View,
+        volume: &Volume,
+        session: &ReplicationSession,
+    ) -> bool {
+        for (_, brick) in volume.local_bricks(view.me) {
+            let synced = self.worker_report(volume, session, &brick.path).await.last_synced;
+            if synced.saturating_sub(self.host.unix_time_s()) > CLOCK_OFF_MAX_S {
                 return true;
             }
         }

@@ -15,6 +15,9 @@ pub enum SessionTrouble {
     Unheard,
     /// Files arrive empty.
     LosesFiles,
+    /// This node's clock is not that of the others, or was set back. Workers skip changes that are dated before the
+    /// last one that was sent.
+    ClockOff,
 }
 
 /// What `ssh` says, and what that means.
@@ -38,7 +41,15 @@ impl SessionTrouble {
             SessionTrouble::WorkersFail => "See gsyncd.log",
             SessionTrouble::Unheard => "No news from brick",
             SessionTrouble::LosesFiles => "Files may arrive empty",
+            SessionTrouble::ClockOff => "Clock is off",
         }
+    }
+
+    /// Whether these are the words of a trouble that workers do not notice: their status is fine while files are lost.
+    pub fn goes_unnoticed(words: &str) -> bool {
+        [SessionTrouble::LosesFiles, SessionTrouble::ClockOff]
+            .iter()
+            .any(|one| one.words() == words)
     }
 
     /// Whether `ssh` does not get in at the other site.
@@ -72,6 +83,11 @@ impl SessionTrouble {
                 "Nothing: the session is started anew, and reads what it has missed".to_owned()
             }
             SessionTrouble::LosesFiles => format!("'{command} config sync-method tarssh'"),
+            SessionTrouble::ClockOff => format!(
+                "Let all nodes get their time from the same servers: 'timedatectl set-ntp true'. Changes \
+                 made meanwhile may be missing at the other site. To send everything again: '{command} \
+                 stop', 'delete reset-sync-time', 'create push-pem force', 'start'"
+            ),
         }
     }
 }

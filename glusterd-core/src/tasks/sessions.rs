@@ -2,6 +2,7 @@
 //!
 //! Every node looks after its own.
 
+use crate::health::HealthView;
 use crate::ops::LocalNode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,11 +11,11 @@ use tokio::time::sleep;
 const LOOK: Duration = Duration::from_secs(5);
 
 /// Runs for ever.
-pub async fn tend_sessions(node: Arc<LocalNode>) {
+pub async fn tend_sessions(node: Arc<LocalNode>, health: Arc<HealthView>) {
     loop {
         sleep(LOOK).await;
         let wanted = || node.converger.with_kept(&node.store.view());
         node.supervisor.tend_sessions(wanted).await;
-        node.supervisor.examine_sessions(&wanted()).await;
+        node.supervisor.examine_sessions(&wanted(), health.clock_ahead_s()).await;
     }
 }

@@ -94,9 +94,7 @@ impl StatusRow {
             secondary_node: if has_node { report.secondary_node.clone() } else { NONE.to_owned() },
             crawl_status: match trouble {
                 // Workers that lose files seem well; every other trouble is over once they work.
-                Some(trouble) if !has_node || trouble == SessionTrouble::LosesFiles.words() => {
-                    trouble
-                }
+                Some(trouble) if !has_node || SessionTrouble::goes_unnoticed(&trouble) => trouble,
                 _ => if_active(&report.crawl_status),
             },
             last_synced: time_if_active(report.last_synced),
@@ -231,6 +229,10 @@ mod tests {
         check(
             |_, one| one.trouble = Some("Files may arrive empty".into()),
             ["Active", "Files may arrive empty", "2023-11-14 22:13:20", ""],
+        );
+        check(
+            |_, one| one.trouble = Some("Clock is off".into()),
+            ["Active", "Clock is off", "2023-11-14 22:13:20", ""],
         );
     }
 
