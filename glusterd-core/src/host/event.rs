@@ -24,6 +24,8 @@ const REJECTION_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OperatorEvent {
     ServiceFailed(ServiceName),
+    /// Its new volfile could not be written.
+    ServiceNotReconfigured(ServiceName),
     ServiceConnected(ServiceName),
     ServiceDisconnected(ServiceName),
     /// Somebody from that address who is no member wanted to be one.
@@ -89,6 +91,7 @@ impl OperatorEvent {
     fn number_and_text(&self) -> (u32, String) {
         match self {
             OperatorEvent::ServiceFailed(service) => (63, service.text()),
+            OperatorEvent::ServiceNotReconfigured(service) => (64, service.text()),
             OperatorEvent::ServiceConnected(service) => (65, service.text()),
             OperatorEvent::ServiceDisconnected(service) => (66, service.text()),
             OperatorEvent::PeerRejected(from) => (69, format!("peer={from}")),

@@ -219,6 +219,7 @@ impl Converger {
         self.flush_later();
         for damage in &report.damage {
             tracing::error!(path = %damage.path.display(), reason = damage.reason, "file not written");
+            self.supervisor.notify_of_unwritten(&damage.path);
         }
         match (report.changed_volfiles(), held.is_empty()) {
             (true, true) => {

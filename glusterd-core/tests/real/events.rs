@@ -70,6 +70,24 @@ fn operators_hear_of_bricks_and_services_as_from_stock() {
     }
 }
 
+#[test]
+fn operators_hear_of_a_service_whose_volfile_cannot_be_written() {
+    let machine = Sandbox::new(Kind::Ours);
+    listen(&machine);
+    machine.start();
+    machine.must("volume create v node1:/srv/b/1 force");
+    machine.must("volume start v");
+    let folder = "/var/lib/glusterd/quotad";
+    assert_eq!(
+        machine.sh(&format!("mkdir -p {folder}; mount -t tmpfs -o ro none {folder}")).exit,
+        0
+    );
+    machine.gluster("volume quota v enable");
+    machine.until("the event", SETTLE, |machine| {
+        heard(machine).iter().any(|event| event == "64 svc_name=quotad")
+    });
+}
+
 /// Whoever goes and comes is named, in an event and in a line of the log, once.
 #[test]
 fn operators_hear_of_members_that_come_and_go() {
