@@ -28,8 +28,6 @@ pub use web::{WebTls, valid_until};
 
 /// Whether management is encrypted is whether this file is there, whatever the working directory.
 pub const SWITCH: &str = "/var/lib/glusterd/secure-access";
-/// Where stock's programs look for their certificates: OpenSSL's own folder, on Debian not `/etc/ssl`.
-pub const FOLDER: &str = "/usr/lib/ssl";
 /// Certificates above the one that is shown, unless the switch's file says otherwise.
 const DEPTH: usize = 1;
 /// Longer is none of ours.
@@ -58,13 +56,13 @@ pub fn is_switched_on() -> bool {
 }
 
 impl Tls {
-    /// Reads stock's files, and the depth of chains from the switch's.
+    /// Reads stock's files in the folder where its programs look for them, and the depth of chains from the switch's.
     ///
     /// # Errors
     /// A file that cannot be read, or holds nothing that can be used.
-    pub fn of_stock() -> Result<Tls, TlsError> {
+    pub fn of_stock(folder: &Path) -> Result<Tls, TlsError> {
         let depth = std::fs::read_to_string(SWITCH).ok().and_then(|text| depth_in(&text));
-        Tls::load(Path::new(FOLDER), depth.unwrap_or(DEPTH))
+        Tls::load(folder, depth.unwrap_or(DEPTH))
     }
 
     /// Reads `glusterfs.pem`, `glusterfs.key` and `glusterfs.ca` in a folder.

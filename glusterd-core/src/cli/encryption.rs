@@ -11,15 +11,12 @@ use crate::options::OptionChange;
 /// What its nodes need, if anything of the volume is encrypted.
 fn needs(volume: &Volume) -> Option<CheckEncryption> {
     let is_on = |key| volume.options.flag(key) == Some(true);
-    let file = |key, end| {
-        let usual = || format!("{}/glusterfs.{end}", gluster_tls::FOLDER);
-        volume.options.value(key).map_or_else(usual, str::to_owned)
-    };
+    let value = |key| volume.options.value(key).map(str::to_owned);
     (is_on("server.ssl") || is_on("client.ssl")).then(|| CheckEncryption {
-        certificate: file("ssl.own-cert", "pem"),
-        key: file("ssl.private-key", "key"),
-        authorities: file("ssl.ca-list", "ca"),
-        ciphers: volume.options.value("ssl.cipher-list").map(str::to_owned),
+        certificate: value("ssl.own-cert"),
+        key: value("ssl.private-key"),
+        authorities: value("ssl.ca-list"),
+        ciphers: value("ssl.cipher-list"),
     })
 }
 
@@ -62,7 +59,9 @@ mod tests {
             stored.iter().for_each(|(key, value)| volume.options.set(*key, *value));
             let nodes = ScriptedNodes::new(|_, request| match request {
                 NodeRequest::CheckEncryption(CheckEncryption { certificate, ciphers, .. }) => {
-                    let text = format!("{certificate} {}", ciphers.as_deref().unwrap_or("usual"));
+                    let text = [certificate, ciphers]
+                        .map(|one| one.as_deref().unwrap_or("usual"))
+                        .join(" ");
                     NodeResponse::Refused { text, errno: 0 }
                 }
                 NodeRequest::OptionFacts(_) => NodeResponse::OptionFacts(NodeFacts::default()),
@@ -72,7 +71,7 @@ mod tests {
             let refused = nodes.run(&set, &sample::view(vec![volume]), &mut Dict::new()).err();
             assert_eq!(refused.map(|no| no.text), want.map(|words| words.join(" ")), "{key}");
         };
-        let usual = "/usr/lib/ssl/glusterfs.pem";
+        let usual = "usual";
         let on = [("server.ssl", "on")];
         check(&[], ("ssl.own-cert", "/x"), None);
         check(&[], ("server.ssl", "on"), Some([usual, "usual"]));

@@ -6,7 +6,7 @@
 
 use super::backends::{Login, login_of};
 use crate::boot::Settings;
-use crate::host::is_roots_alone;
+use crate::host::{certificate_folder_here, is_roots_alone};
 use crate::membership::CallingEnd;
 use crate::serve::listener::{Security, Stream};
 use anyhow::Context;
@@ -17,10 +17,15 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 /// Of a file's mode. A group may read keys: Debian has one for that.
 const READ_BY_EVERYBODY: u32 = 0o004;
+
+/// A client of the built-in store has said hello by then.
+const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What encrypts, if anything is to be encrypted.
 ///
@@ -30,7 +35,8 @@ pub fn tls(settings: &Settings) -> anyhow::Result<Option<Tls>> {
     if !settings.secure_mgmt.unwrap_or_else(gluster_tls::is_switched_on) {
         return Ok(None);
     }
-    let tls = Tls::of_stock().context("management is to be encrypted")?;
+    let tls = Tls::of_stock(Path::new(&certificate_folder_here()))
+        .context("management is to be encrypted")?;
     tracing::info!("management connections are encrypted");
     Ok(Some(tls))
 }
@@ -64,7 +70,7 @@ pub fn trust(is_encrypted: bool) -> &'static str {
 /// What [`warn`] says, as texts.
 pub fn findings(settings: &Settings) -> Vec<String> {
     let url = super::address(&settings.coordinator).unwrap_or_default();
-    let mut secrets = vec![Path::new(gluster_tls::FOLDER).join("glusterfs.key")];
+    let mut secrets = vec![Path::new(&certificate_folder_here()).join("glusterfs.key")];
     secrets.extend(settings.http.tls.as_ref().map(|(_, key)| key.clone()));
     let is_readable = |path: &Path| {
         let found = std::fs::metadata(path);
@@ -119,7 +125,7 @@ fn warnings(url: &str, secrets: &[PathBuf], is_readable: impl Fn(&Path) -> bool)
 /// Files of certificates that this node uses; `is_encrypted`: management is.
 pub fn certificates(settings: &Settings, is_encrypted: bool) -> Vec<String> {
     let own = settings.http.tls.as_ref().map(|(certificate, _)| certificate.clone());
-    let stock = Path::new(gluster_tls::FOLDER).join("glusterfs.pem");
+    let stock = Path::new(&certificate_folder_here()).join("glusterfs.pem");
     let used = own.into_iter().chain(is_encrypted.then_some(stock));
     used.map(|path| path.display().to_string()).collect()
 }
@@ -137,12 +143,22 @@ struct Shared {
 #[async_trait]
 impl Security for Shared {
     async fn secure(&self, stream: TcpStream) -> io::Result<Option<Box<dyn Stream>>> {
+        if self.tls.is_none() && only_listens(&stream).await? {
+            return Ok(Some(Box::new(stream)));
+        }
         let Some(stream) = self.store.offer(stream).await? else { return Ok(None) };
         Ok(Some(match &self.tls {
             Some(tls) => Box::new(tls.accept(stream).await?),
             None => Box::new(stream),
         }))
     }
+}
+
+/// Whether it is from this machine and says nothing, as one of the snapshot daemon's two connections does.
+async fn only_listens(stream: &TcpStream) -> io::Result<bool> {
+    let from = stream.peer_addr()?.ip().to_canonical();
+    let is_local = from.is_loopback() || from == stream.local_addr()?.ip().to_canonical();
+    Ok(is_local && timeout(HELLO_TIMEOUT, stream.peek(&mut [0])).await.is_err())
 }
 
 #[cfg(test)]

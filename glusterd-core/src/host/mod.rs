@@ -35,7 +35,10 @@ pub use hooks::{EVENTS as HOOK_EVENTS, GSYNC_CREATE, HookQueue, HookRun, NODE_AR
 pub use mount_broker::MountBroker;
 pub use process::{Command, Exit, Process, ProcessRef, Signal};
 pub use real::RealHost;
-pub use release::{found_release, has_rdma, installed_release, library_folder, release_here};
+pub use release::{
+    certificate_folder, certificate_folder_here, found_release, has_rdma, installed_release,
+    library_folder, release_here,
+};
 pub use snapshot::{PlannedSnapshot, SnapshotDriver, SnapshotSpace, driver_of, plan_snapshot};
 pub use usage::{BrickUsage, ProcessUsage};
 

@@ -4,9 +4,15 @@ use super::Host;
 use crate::model::Release;
 use futures_util::FutureExt;
 use std::env::consts::ARCH;
+use std::future::{Ready, ready};
 
 /// Where distributions keep libraries; Debian's name a processor too.
 const LIBRARIES: [&str; 2] = ["/usr/lib64", "/usr/lib"];
+/// Below a version's folder: the part of GlusterFS that encrypts.
+const TRANSPORT: &str = "rpc-transport/socket.so";
+const TRANSPORT_BYTES_MAX: u64 = 16 << 20;
+/// Where GlusterFS looks for certificates unless it was built otherwise.
+const USUAL_CERTIFICATES: &str = "/etc/ssl";
 
 /// Where Debian keeps GlusterFS's own programs and translators on this machine's processor.
 pub fn library_folder() -> String {
@@ -26,7 +32,7 @@ fn multiarch(arch: &str, is_little_endian: bool) -> String {
 
 /// The newest one that is there; `None` while packages are exchanged.
 pub async fn found_release(host: &dyn Host) -> Option<Release> {
-    newest(|folder| async move { host.list(&folder).await.unwrap_or_default() }).await
+    newest_of(host).await.map(|(release, _)| release)
 }
 
 /// The same, or [`Release::default`].
@@ -36,13 +42,47 @@ pub async fn installed_release(host: &dyn Host) -> Release {
 
 /// The same for this machine, before there is a [`Host`].
 pub fn release_here() -> Release {
-    let names = |folder: String| {
-        let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-        std::future::ready(
-            entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect(),
-        )
+    newest_here().map(|(release, _)| release).unwrap_or_default()
+}
+
+/// Where bricks, mounts and the `gluster` command look for `glusterfs.pem`, `glusterfs.key` and `glusterfs.ca`.
+///
+/// The folder is chosen when GlusterFS is built, so it is read out of the installed library: `/usr/lib/ssl` in Debian 12,
+/// `/etc/ssl` in Debian 13.
+pub async fn certificate_folder(host: &dyn Host) -> String {
+    let library = match newest_of(host).await {
+        Some((_, folder)) => {
+            host.read(&format!("{folder}/{TRANSPORT}"), TRANSPORT_BYTES_MAX).await.ok()
+        }
+        None => None,
     };
-    newest(names).now_or_never().flatten().unwrap_or_default()
+    certificate_folder_in(&library.unwrap_or_default())
+}
+
+/// The same for this machine, before there is a [`Host`].
+pub fn certificate_folder_here() -> String {
+    let library =
+        newest_here().and_then(|(_, folder)| std::fs::read(format!("{folder}/{TRANSPORT}")).ok());
+    certificate_folder_in(&library.unwrap_or_default())
+}
+
+/// Texts in a library end with a zero.
+fn certificate_folder_in(library: &[u8]) -> String {
+    let texts = library.split(|byte| *byte == 0).filter_map(|text| std::str::from_utf8(text).ok());
+    let mut folders = texts.filter_map(|text| text.strip_suffix("/glusterfs.pem"));
+    folders.find(|folder| folder.starts_with('/')).unwrap_or(USUAL_CERTIFICATES).to_owned()
+}
+
+async fn newest_of(host: &dyn Host) -> Option<(Release, String)> {
+    newest(|folder| async move { host.list(&folder).await.unwrap_or_default() }).await
+}
+
+fn newest_here() -> Option<(Release, String)> {
+    fn names(folder: String) -> Ready<Vec<String>> {
+        let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+        ready(entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect())
+    }
+    newest(names).now_or_never().flatten()
 }
 
 /// Whether bricks here can be reached by RDMA: Debian's GlusterFS has no part for it.
@@ -73,9 +113,11 @@ async fn version_folders<F: Future<Output = Vec<String>>>(
     folders
 }
 
-/// `names` lists a folder; one that is not there is empty.
-async fn newest<F: Future<Output = Vec<String>>>(names: impl Fn(String) -> F) -> Option<Release> {
-    let mut found: Option<Release> = None;
+/// With its folder. `names` lists a folder; one that is not there is empty.
+async fn newest<F: Future<Output = Vec<String>>>(
+    names: impl Fn(String) -> F,
+) -> Option<(Release, String)> {
+    let mut found: Option<(Release, String)> = None;
     for folder in version_folders(&names).await {
         for version in names(folder.clone()).await {
             let Some((major, minor)) = numbers(&version) else { continue };
@@ -83,9 +125,9 @@ async fn newest<F: Future<Output = Vec<String>>>(names: impl Fn(String) -> F) ->
             let nfs = names(translators).await;
             let has_nfs_server = nfs.iter().any(|name| name == "server.so");
             let release = Release { major, minor, has_nfs_server };
-            let is_newer = |old: Release| (old.major, old.minor) < (major, minor);
-            if found.is_none_or(is_newer) {
-                found = Some(release);
+            let is_newer = |(old, _): &(Release, String)| (old.major, old.minor) < (major, minor);
+            if found.as_ref().is_none_or(is_newer) {
+                found = Some((release, format!("{folder}/{version}")));
             }
         }
     }
@@ -124,6 +166,18 @@ mod tests {
         check(&["/usr/lib64/glusterfs/11.2/xlator/nfs/server.so"], (11, 2, true)).await;
         check(&["/usr/lib64/glusterfs/11.0rc0/xlator/a"], (11, 0, false)).await;
         check(&["/usr/lib/arm-linux-gnueabihf/glusterfs/11.1/xlator/a"], (11, 1, false)).await;
+    }
+
+    #[tokio::test]
+    async fn certificates_are_where_the_newest_release_looks() {
+        let host = FakeHost::new(1);
+        assert_eq!(certificate_folder(&host).await, "/etc/ssl");
+        for (version, folder) in [("10.3", "/usr/lib/ssl"), ("11.1", "/opt/tls")] {
+            let library = format!("%s/glusterfs.pem\0{folder}/glusterfs.pem\0more");
+            let path = format!("/usr/lib64/glusterfs/{version}/{TRANSPORT}");
+            host.write(&path, library.as_bytes()).await.unwrap();
+            assert_eq!(certificate_folder(&host).await, folder);
+        }
     }
 
     /// As `dpkg-architecture -a ARCH -q DEB_HOST_MULTIARCH` says.

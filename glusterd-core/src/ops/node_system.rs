@@ -5,7 +5,7 @@
 
 use super::node::LocalNode;
 use super::request::{CheckEncryption, RunProgram, SharedFile};
-use crate::host::{Command, Exit, Host, library_folder, reason};
+use crate::host::{Command, Exit, Host, certificate_folder, library_folder, reason};
 use crate::model::Refusal;
 use std::io::ErrorKind;
 use std::path::{Component, Path};
@@ -100,9 +100,15 @@ impl LocalNode {
 /// What is in the way.
 async fn could_encrypt(host: &dyn Host, asked: &CheckEncryption) -> Result<(), String> {
     let CheckEncryption { certificate, key, authorities, ciphers } = asked;
-    let files = [(certificate, "CERTIFICATE"), (key, "PRIVATE KEY"), (authorities, "CERTIFICATE")];
-    for (path, content) in files {
-        let text = host.read(path, FILE_BYTES_MAX).await;
+    let files = [
+        (certificate, "pem", "CERTIFICATE"),
+        (key, "key", "PRIVATE KEY"),
+        (authorities, "ca", "CERTIFICATE"),
+    ];
+    let usual = certificate_folder(host).await;
+    for (path, end, content) in files {
+        let path = path.clone().unwrap_or_else(|| format!("{usual}/glusterfs.{end}"));
+        let text = host.read(&path, FILE_BYTES_MAX).await;
         let text = text.map_err(|error| format!("{path} cannot be read: {}", reason(&error)))?;
         if !String::from_utf8_lossy(&text).contains(&format!("{content}-----")) {
             return Err(format!("there is no {content} in {path}"));
@@ -158,9 +164,9 @@ mod tests {
         let host = RealHost::new(Dirs::default());
         let check = async |key: &str, authorities: &str, ciphers: Option<&str>, want: &str| {
             let asked = CheckEncryption {
-                certificate: certificate.clone(),
-                key: key.to_owned(),
-                authorities: authorities.to_owned(),
+                certificate: Some(certificate.clone()),
+                key: Some(key.to_owned()),
+                authorities: Some(authorities.to_owned()),
                 ciphers: ciphers.map(str::to_owned),
             };
             let why = could_encrypt(&host, &asked).await.err().unwrap_or_default();

@@ -156,11 +156,11 @@ requests! {{
     ResumeBrick: ResumeBrick { volume: String, path: String, } -> ();
     /// Run a helper program of the installed release; returns its output.
     Execute: RunProgram { program: String, arguments: Vec<String>, } -> String;
-    /// Can bricks and clients of this node encrypt with these files and ciphers?
+    /// Can bricks and clients of this node encrypt with these files and ciphers? `None`: the usual ones of its GlusterFS.
     CheckEncryption: CheckEncryption {
-        certificate: String,
-        key: String,
-        authorities: String,
+        certificate: Option<String>,
+        key: Option<String>,
+        authorities: Option<String>,
         ciphers: Option<String>,
     } -> ();
     /// One step of what volumes or the pool have to do with NFS-Ganesha.

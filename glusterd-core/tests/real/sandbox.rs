@@ -296,6 +296,12 @@ pub fn our_folder() -> String {
     })
 }
 
+/// Whether the installed GlusterFS is 11 or later, as under `scripts/release-11`.
+pub fn is_release_11() -> bool {
+    let said = done(Command::new("/usr/sbin/glusterfsd").arg("--version").output().unwrap()).out;
+    !said.starts_with("glusterfs 10.")
+}
+
 fn done(output: Output) -> Done {
     Done {
         exit: output.status.code().unwrap_or(-1),

@@ -3,16 +3,19 @@
 
 use super::pool::{Pool, host};
 
+/// Sets `$ssl` to the folder in which the installed GlusterFS looks for certificates.
+const FOLDER: &str = "ssl=$(dirname $(grep -aoh '/[a-z/]*/glusterfs.pem' /usr/lib/*/glusterfs/*/rpc-transport/socket.so))";
+
 /// One certificate for all, its own authority.
-const CERTIFICATES: &str = "set -e; mkdir -p /run/ssl; cp -a /usr/lib/ssl/. /run/ssl/; cd /run/ssl; \
+const CERTIFICATES: &str = "set -e; mkdir -p /run/ssl; cp -a $ssl/. /run/ssl/; cd /run/ssl; \
     openssl genrsa -out glusterfs.key 2048; \
     openssl req -new -x509 -key glusterfs.key -subj /CN=Anyone -days 2 -out glusterfs.pem; \
-    cp glusterfs.pem glusterfs.ca; mount --bind /run/ssl /usr/lib/ssl; \
+    cp glusterfs.pem glusterfs.ca; mount --bind /run/ssl $ssl; \
     touch /var/lib/glusterd/secure-access";
 
 fn encrypted(pool: &Pool, at: &str) -> bool {
     let done = pool.0.sh(&format!(
-        "cd /usr/lib/ssl; echo | timeout 10 openssl s_client -brief -connect {at} \
+        "{FOLDER}; cd $ssl; echo | timeout 10 openssl s_client -brief -connect {at} \
          -cert glusterfs.pem -key glusterfs.key 2>&1"
     ));
     done.out.contains("CONNECTION ESTABLISHED") && done.out.contains("Protocol version: TLSv1.")
@@ -20,7 +23,7 @@ fn encrypted(pool: &Pool, at: &str) -> bool {
 
 #[test]
 fn a_pool_under_encrypted_management() {
-    let pool = Pool::dressed(CERTIFICATES);
+    let pool = Pool::dressed(&format!("{FOLDER}; {CERTIFICATES}"));
     pool.must(1, &format!("peer probe {}", host(2)));
     pool.must(2, &format!("peer probe {}", host(3)));
     for node in [1, 2, 3] {
@@ -34,12 +37,18 @@ fn a_pool_under_encrypted_management() {
     });
     let done = pool.0.sh("echo written > /mnt/m/file && cat /mnt/m/file");
     assert_eq!((done.exit, done.out.as_str()), (0, "written\n"), "{done:?}");
+    // The volume's own connections find the same files.
+    pool.must(1, &format!("volume create sealed {}:/srv/1/sealed force", host(1)));
+    pool.must(2, "volume set sealed server.ssl on");
+    pool.must(1, "volume delete sealed");
     // Options reach the mount, over its line to the daemon.
     pool.must(2, "volume set v performance.read-ahead off");
     // Who speaks in the clear gets no answer. Stock's CLI does so only where it sees no switch.
     let plain = pool.0.sh("unshare -m sh -c 'mount -t tmpfs none /var/lib/glusterd; \
          timeout 20 gluster --remote-host=127.1.1.1 volume list'");
-    assert!(plain.exit != 0 && plain.out.contains("Connection failed"), "{plain:?}");
+    // That of GlusterFS 11.1 crashes when it is turned away.
+    let has_crashed = super::sandbox::is_release_11() && plain.exit == 139 && plain.out.is_empty();
+    assert!(plain.exit != 0 && plain.out.contains("Connection failed") || has_crashed, "{plain:?}");
     let secure = pool.0.sh("timeout 20 gluster --remote-host=127.1.1.1 volume list");
     assert_eq!((secure.exit, secure.out.as_str()), (0, "v\n"), "{secure:?}");
     pool.kill(1);
@@ -54,18 +63,18 @@ fn a_pool_under_encrypted_management() {
 }
 
 /// An authority, and a certificate of X.509 version 1 by the usual recipe of Debian 12.
-const VERSION_1: &str = "set -e; mkdir -p /run/ssl; cp -a /usr/lib/ssl/. /run/ssl/; cd /run/ssl; \
+const VERSION_1: &str = "set -e; mkdir -p /run/ssl; cp -a $ssl/. /run/ssl/; cd /run/ssl; \
     openssl req -new -x509 -newkey rsa:2048 -nodes -keyout ca.key -subj /CN=ca -days 2 -out glusterfs.ca; \
     openssl genrsa -out glusterfs.key 2048; \
     openssl req -new -key glusterfs.key -subj /CN=node -out request; \
     openssl x509 -req -in request -CA glusterfs.ca -CAkey ca.key -CAcreateserial -days 2 \
         -out glusterfs.pem; \
     openssl x509 -in glusterfs.pem -noout -text | grep -q 'Version: 1 '; \
-    mount --bind /run/ssl /usr/lib/ssl; touch /var/lib/glusterd/secure-access";
+    mount --bind /run/ssl $ssl; touch /var/lib/glusterd/secure-access";
 
 #[test]
 fn certificates_of_version_1_make_a_pool() {
-    let pool = Pool::dressed(VERSION_1);
+    let pool = Pool::dressed(&format!("{FOLDER}; {VERSION_1}"));
     pool.must(1, &format!("peer probe {}", host(2)));
     pool.must(2, &format!("peer probe {}", host(3)));
     for node in [1, 2, 3] {
@@ -73,7 +82,7 @@ fn certificates_of_version_1_make_a_pool() {
     }
     for version in ["-tls1_2", "-tls1_3"] {
         let done = pool.0.sh(&format!(
-            "cd /usr/lib/ssl; echo | timeout 10 openssl s_client -brief {version} -connect {}:24007 \
+            "{FOLDER}; cd $ssl; echo | timeout 10 openssl s_client -brief {version} -connect {}:24007 \
              -cert glusterfs.pem -key glusterfs.key 2>&1",
             host(1)
         ));
@@ -92,8 +101,10 @@ fn certificates_of_version_1_make_a_pool() {
 #[test]
 fn without_certificates_there_is_no_daemon() {
     let sandbox = super::sandbox::Sandbox::new(super::sandbox::Kind::Ours);
-    let done = sandbox.sh("mkdir -p /run/none; mount --bind /run/none /usr/lib/ssl; \
-         touch /var/lib/glusterd/secure-access; glusterd -N; echo exit $?");
+    let done = sandbox.sh(&format!(
+        "{FOLDER}; mkdir -p /run/none; mount --bind /run/none $ssl; \
+         touch /var/lib/glusterd/secure-access; glusterd -N; echo exit $?"
+    ));
     assert!(!done.out.contains("exit 0"), "{done:?}");
     let log = sandbox.log_tail();
     assert!(log.contains("glusterfs.pem") || done.err.contains("glusterfs.pem"), "{done:?}\n{log}");
