@@ -25,7 +25,7 @@ use crate::rpc::Xdr;
 use crate::rpc::callback::{CallbackProc, StatedumpReq};
 use crate::serve::join::Join;
 use crate::serve::specs::{CatchUp, FindAddressOwner, MirrorSpecs};
-use crate::serve::{Connections, Program};
+use crate::serve::{Connection, Connections, Program};
 use crate::store::{Pool, Readiness, Store, View};
 use crate::supervise::ports::Ports;
 use crate::supervise::{ProcessClient, Supervisor};
@@ -125,17 +125,7 @@ impl DaemonParts {
             store.clone(),
             mirror,
             supervisor.clone(),
-            Box::new(move |readers| {
-                let (procedure, prefix, wanted) = match readers {
-                    Readers::Healers => (CallbackProc::FETCHSPEC, "shd/", true),
-                    Readers::Others => (CallbackProc::FETCHSPEC, "shd/", false),
-                    Readers::SnapshotLists => (CallbackProc::GET_SNAPS, "snapd/", true),
-                };
-                announced.push_to(procedure, b"", |connection| {
-                    let key = connection.facts().volname.unwrap_or_default();
-                    key.starts_with(prefix) == wanted
-                });
-            }),
+            Box::new(move |readers| announce(&announced, readers)),
         );
         converger.remember(&loaded.view);
         let marks = Arc::new(Marks::new(host.clone()));
@@ -331,6 +321,19 @@ fn site(settings: &Settings, built_in_store: bool) -> NodeInfo {
         base_port: settings.base_port,
         built_in_store,
     }
+}
+
+fn announce(connections: &Connections, readers: Readers) {
+    let heals = |connection: &Connection| {
+        connection.facts().volname.is_some_and(|key| key.starts_with("shd/"))
+    };
+    match readers {
+        Readers::Healers => connections.push_to(CallbackProc::FETCHSPEC, b"", heals),
+        Readers::Others => connections.push_to(CallbackProc::FETCHSPEC, b"", |one| !heals(one)),
+        Readers::SnapshotLists => {
+            connections.push_to(CallbackProc::GET_SNAPS, b"", Connection::only_listens)
+        }
+    };
 }
 
 #[derive(Debug)]

@@ -32,9 +32,8 @@ pub struct SnapshotName(Arc<str>);
 impl SnapshotName {
     pub fn parse(text: &str) -> Option<SnapshotName> {
         let legal = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'-' | b'.');
-        let ok = (1..=255).contains(&text.len())
-            && !text.starts_with(['-', '.'])
-            && text.bytes().all(legal);
+        let ok =
+            (1..=255).contains(&text.len()) && !text.starts_with('.') && text.bytes().all(legal);
         ok.then(|| SnapshotName(text.into()))
     }
 }
@@ -130,7 +129,8 @@ mod tests {
         check("s1_GMT-2026.12.23-12.34.56", true);
         check(&"s".repeat(255), true);
         check(&"s".repeat(256), false);
-        for text in ["", "..", "-s", ".s", "a/b", "a b", "s\n"] {
+        check("-s", true);
+        for text in ["", "..", ".s", "a/b", "a b", "s\n"] {
             check(text, false);
         }
     }

@@ -14,7 +14,7 @@ use super::dispatch::{CallTarget, Reject, Table};
 use super::dump;
 use super::origin::Origin;
 use super::registry::{Connection, Connections};
-use crate::rpc::callback;
+use crate::rpc::callback::{self, CallbackProc};
 use crate::rpc::header::{Call, Outcome, RPC_VERSION, Reply, RpcMessage, called_program};
 use crate::rpc::record::{self, FramingError, LongRecords, RecordCodec};
 use crate::rpc::{ProgramId, XdrError};
@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::codec::Decoder;
 use tracing::{debug, error};
 
@@ -34,6 +34,9 @@ const READ_BYTES: usize = 2 << 10;
 
 /// Answers handed to the writer; more wait in their tasks.
 const ANSWERS_MAX: usize = 16;
+
+/// Whoever has something to ask has done so by then.
+const FIRST_WORD: Duration = Duration::from_secs(1);
 
 /// By these stock's daemons send each other all volumes at once, and ours name all bricks of one.
 const OF_DAEMONS: [ProgramId; 4] =
@@ -86,11 +89,22 @@ pub async fn serve<S: AsyncRead + AsyncWrite>(
     let ended = tokio::select! {
         ended = read(input, desk, place, &limits) => ended,
         ended = write(output, to_write, &connection, limits.write_time) => ended,
+        () = catch_up(&connection) => Ok(()),
         () = connection.closed() => Ok(()),
     };
     if let Err(end) = ended {
         debug!(%peer, reason = %describe(&end), "connection ended");
     }
+}
+
+/// Tells a connection that only listens to look at the snapshots, which may have changed while it was taken in.
+/// Never returns.
+async fn catch_up(connection: &Connection) {
+    sleep(FIRST_WORD).await;
+    if connection.only_listens() && connection.peer().ip().is_some() {
+        connection.push(CallbackProc::GET_SNAPS, b"");
+    }
+    std::future::pending().await
 }
 
 /// Takes the connection off the books, however it ended.
@@ -128,10 +142,11 @@ async fn read(
     let mut buffer = BytesMut::new();
     let mut held = Charge::default();
     let first = match place.other_end.origin {
-        Origin::Foreign => limits.first_foreign_record_time,
-        Origin::Member | Origin::Own => limits.first_record_time,
+        Origin::Foreign => Some(limits.first_foreign_record_time),
+        Origin::Member => Some(limits.first_record_time),
+        Origin::Own => None,
     };
-    let mut deadline = Some((Instant::now() + first, first));
+    let mut deadline = first.map(|first| (Instant::now() + first, first));
     let mut is_silent = true;
     loop {
         while let Some(record) = codec.decode(&mut buffer)? {
@@ -169,6 +184,7 @@ async fn read(
                 _ => Err(FramingError::Cut.into()),
             };
         }
+        desk.connection.note_bytes();
         desk.shares.requests.raise(&mut held, buffer.len() + codec.gathered_bytes())?;
     }
 }

@@ -52,7 +52,8 @@ pub struct ListenerLimits {
     pub member_record_bytes: usize,
     /// From the first byte of a record to its last.
     pub record_time: Duration,
-    /// From connecting to the first whole record; without one a connection is of no use to anybody.
+    /// From connecting to the first whole record; without one a connection is of no use to anybody. Root's processes on
+    /// this machine may stay silent: the snapshot daemon has a connection on which it only listens.
     pub first_record_time: Duration,
     /// The same for somebody who is neither on this machine nor a member.
     pub first_foreign_record_time: Duration,

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
@@ -71,6 +71,7 @@ struct Inner {
     peer: ConnectionPeer,
     other_end: OtherEnd,
     facts: Mutex<ClientFacts>,
+    has_spoken: AtomicBool,
     callbacks: Mutex<VecDeque<(CallbackProc, Vec<u8>)>>,
     called: Notify,
     closing: CancellationToken,
@@ -87,6 +88,7 @@ impl Connection {
             peer,
             other_end: other_end.into(),
             facts: Mutex::default(),
+            has_spoken: AtomicBool::new(false),
             callbacks: Mutex::default(),
             called: Notify::new(),
             closing: CancellationToken::new(),
@@ -116,6 +118,16 @@ impl Connection {
 
     pub fn set_facts(&self, facts: ClientFacts) {
         *self.0.facts.lock() = facts;
+    }
+
+    /// Whether it is one of root's processes on this machine that has sent nothing. The snapshot daemon hears of
+    /// changes on such a connection, and asks on another one.
+    pub fn only_listens(&self) -> bool {
+        self.origin() == Origin::Own && !self.0.has_spoken.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn note_bytes(&self) {
+        self.0.has_spoken.store(true, Ordering::Relaxed);
     }
 
     /// Queues a callback; the same one waiting already is enough.

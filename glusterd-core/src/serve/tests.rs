@@ -311,7 +311,6 @@ async fn half_a_record_and_silence_ends_the_connection() {
     };
     let server = TestServer::new(limits, 1 << 20).await;
     let bytes = call(2, ID, ECHO, &"text".to_owned().to_bytes());
-    ended(server.stream().await).await;
     for cut in [1, 4, 30, bytes.len() - 1] {
         let mut first = server.stream().await;
         first.write_all(&bytes[..cut]).await.unwrap();
@@ -325,6 +324,29 @@ async fn half_a_record_and_silence_ends_the_connection() {
     echo(&idle, "x").await;
     tokio::time::sleep(brief * 4).await;
     assert_eq!(echo(&idle, "an idle peer stays").await, "an idle peer stays");
+}
+
+#[tokio::test]
+async fn only_root_of_this_machine_may_just_listen() {
+    let server = TestServer::plain().await;
+    let brief = Duration::from_millis(50);
+    let limits = ListenerLimits {
+        first_record_time: brief,
+        first_foreign_record_time: brief,
+        ..ListenerLimits::default()
+    };
+    for origin in [Origin::Foreign, Origin::Member, Origin::Own] {
+        let bind_address = Some("127.0.0.1".to_owned());
+        let endpoint = TcpEndpoint { bind_address, port: 0, ..TcpEndpoint::default() };
+        let listener = Listener::tcp(endpoint, Arc::new(Plain)).await.unwrap();
+        let listener = listener.knowing(Arc::new(move |_, _| origin.into()));
+        let address = (std::net::Ipv4Addr::LOCALHOST, listener.port().unwrap());
+        let table = Arc::new(server.programs());
+        listener.serve(table, server.connections.clone(), limits, server.stop.clone());
+        let mut silent = tokio::net::TcpStream::connect(address).await.unwrap();
+        let heard = tokio::time::timeout(PATIENCE, silent.read(&mut [0; 64])).await;
+        assert_eq!(heard.unwrap().unwrap() > 0, origin == Origin::Own, "{origin:?}");
+    }
 }
 
 #[tokio::test]

@@ -173,16 +173,21 @@ type Volumes = BTreeMap<VolumeName, Arc<Volume>>;
 type Snapshots = BTreeMap<SnapshotName, Arc<VolumeSnapshot>>;
 
 /// Resolves `/snaps/SNAPSHOT/VOLUME`, where the volume may be the one that the snapshot was taken of, and a
-/// file of it may follow. Inactive snapshots have no bricks to talk to.
+/// file of it may follow. Of an inactive snapshot there is only the volfile for clients.
 pub fn lookup_in_snapshot(snapshots: &Snapshots, id: &str, trusted: bool) -> Option<VolfileTarget> {
     let mut parts = id.split_once("snaps/")?.1.splitn(3, '/');
-    let snapshot = snapshots.get(parts.next()?).filter(|snapshot| snapshot.is_active())?;
+    let snapshot = snapshots.get(parts.next()?)?;
     let (name, volume) = (parts.next()?, &snapshot.volume);
     if name != volume.name.as_str() && name != snapshot.parent().as_str() {
         return None;
     }
     let only = BTreeMap::from([(volume.name.clone(), volume.clone())]);
-    by_rest(&only, parts.next().unwrap_or(volume.name.as_str()), trusted)
+    // As with stock a client may come before the bricks, and waits for them.
+    let rest = match parts.next() {
+        Some(_) if !snapshot.is_active() => return None,
+        rest => rest.unwrap_or(volume.name.as_str()),
+    };
+    by_rest(&only, rest, trusted)
 }
 
 /// Resolves a GETSPEC id; `None` where stock answers ENOENT. `trusted`: the caller sits on this node.

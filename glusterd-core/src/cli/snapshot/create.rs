@@ -47,8 +47,12 @@ impl CreateSnapshot {
             (true, Some(at)) => format!("{}_GMT-{}", self.name, at.format("%Y.%m.%d-%H.%M.%S")),
             _ => self.name.clone(),
         };
-        let too_long = || Refusal::staged("snapname cannot exceed 255 characters.");
-        SnapshotName::parse(&name).ok_or_else(too_long)
+        SnapshotName::parse(&name).ok_or_else(|| match name.len() > 255 {
+            true => Refusal::staged("snapname cannot exceed 255 characters."),
+            false => Refusal::staged(
+                "Snapname can contain only alphanumeric, \"-\" and \"_\" characters",
+            ),
+        })
     }
 
     fn check<'v>(&self, view: &'v View, name: &SnapshotName) -> Result<&'v Arc<Volume>, Refusal> {

@@ -13,6 +13,7 @@ use async_trait::async_trait;
 const LVS: &str = "/sbin/lvs";
 const LVCREATE: &str = "/sbin/lvcreate";
 
+const NO_PROGRAMS: &str = "LVM commands not found, snapshot functionality is disabled";
 /// Longest labels.
 const XFS_LABEL: usize = 12;
 const EXT_LABEL: usize = 16;
@@ -27,6 +28,11 @@ fn mount_options(snapshot: &BrickMount) -> String {
         true => format!("{},nouuid", snapshot.options),
         false => snapshot.options.clone(),
     }
+}
+
+async fn has_programs(host: &dyn Host) -> bool {
+    let names = host.list("/sbin").await.unwrap_or_default();
+    names.iter().any(|name| name == "lvcreate")
 }
 
 /// The volume group of a thin volume; `None`: the device is none.
@@ -109,6 +115,9 @@ impl SnapshotDriver for ThinLvm {
         if !mounted.device.starts_with("/dev/") {
             return Ok(None);
         }
+        if mounted.device.starts_with("/dev/mapper/") && !has_programs(host).await {
+            return Err(NO_PROGRAMS.to_owned());
+        }
         let Some(group) = group_of_thin(host, &mounted.device).await else { return Ok(None) };
         let mount = BrickMount {
             driver: self.name().to_owned(),
@@ -184,6 +193,20 @@ mod tests {
         assert_eq!(ThinLvm.remove(&host, &snapshot).await, Ok(()));
         host.set_faults(Faults { next_exits: [5].into(), ..Faults::default() });
         assert_eq!(ThinLvm.remove(&host, &snapshot).await, Err(format!("'{LVS} vg' fails")));
+    }
+
+    #[tokio::test]
+    async fn missing_programs_are_named() {
+        let host = FakeHost::new(1);
+        let check = async |device: &str, want| {
+            let table = format!("{device} /bricks xfs rw 0 0\n");
+            host.write("/proc/self/mounts", table.as_bytes()).await.unwrap();
+            assert_eq!(ThinLvm.plan(&host, "/bricks", "ab_0").await, want);
+        };
+        check("/dev/mapper/vg-b1", Err(NO_PROGRAMS.to_owned())).await;
+        check("/dev/sda1", Ok(None)).await;
+        host.write(LVCREATE, b"").await.unwrap();
+        check("/dev/mapper/vg-b1", Ok(None)).await;
     }
 
     #[test]

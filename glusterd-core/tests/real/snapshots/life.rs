@@ -144,6 +144,17 @@ fn snapshots_show_through_a_mount() {
     shows("s1 s2");
     machine.must("snapshot delete s1");
     shows("s2");
+    // It has heard of these changes, and not found them when it connected again.
+    let log = machine.read("/var/log/glusterfs/snaps/v/snapd.log");
+    assert!(!log.contains("snapview-server: readv on"), "{log}");
+
+    // A name may begin with a hyphen, and a client may come before its snapshot is active.
+    machine.must("snapshot create -s v no-timestamp");
+    must(&machine, "mkdir /mnt/early; glusterfs -s node1 --volfile-id /snaps/-s/v /mnt/early");
+    machine.must("snapshot activate -s");
+    machine.until("the early client", super::SETTLE, |machine| {
+        machine.sh("cat /mnt/early/dir/file").out == "one\n"
+    });
 }
 
 /// Taken by whoever leads, within a minute; a second one has to wait for the next hour. One that cannot be taken is
@@ -201,7 +212,13 @@ fn bricks_without_a_snapshot_say_what_helps() {
     machine.must("volume create v node1:/srv/b/v");
     machine.must("volume start v");
     let refused = machine.gluster("snapshot create s v no-timestamp");
-    let text = "Snapshot is supported only for thin provisioned LV. Ensure that all bricks of v are thinly \
-                provisioned LV.\nBricks on btrfs will do as well: mkfs.btrfs DEVICE";
-    assert!(refused.exit == 1 && refused.err.contains(text), "{refused:?}");
+    let stocks = match crate::sandbox::is_release_11() {
+        true => "Snapshots not supported for all bricks in volume v.",
+        false => {
+            "Snapshot is supported only for thin provisioned LV. Ensure that all bricks of v are thinly \
+                provisioned LV."
+        }
+    };
+    let text = format!("{stocks}\nBricks on btrfs will do as well: mkfs.btrfs DEVICE");
+    assert!(refused.exit == 1 && refused.err.contains(&text), "{refused:?}");
 }
