@@ -79,10 +79,20 @@ impl LocalNode {
             .args(self.speaks_inet6().then_some("--inet6"))
             .args(["--secondaryvoluuid-get", &url]);
         let found = self.host.output(&command, ASK_BOUND, OUTPUT_BYTES_MAX).await;
-        let text = found.map(|(_, text)| String::from_utf8_lossy(&text).trim().to_owned());
-        let id = text.ok().and_then(|text| VolumeId::parse(&text));
-        let id = id.ok_or_else(|| Refusal::staged("Unable to get remote volume uuid."))?;
-        Ok(id.to_string())
+        let unknown = "Unable to get remote volume uuid.";
+        match found {
+            // It ends with 0 also where the other site is away or has no such volume.
+            Ok((Exit::Code(1..), _)) => Err(Refusal::staged(format!(
+                "{unknown}\nGlusterFS's own helper fails on this node; it says why: '{}/gsyncd \
+                 --secondaryvoluuid-get {url}'",
+                library_folder()
+            ))),
+            found => found
+                .ok()
+                .and_then(|(_, text)| VolumeId::parse(String::from_utf8_lossy(&text).trim()))
+                .map(|id| id.to_string())
+                .ok_or_else(|| Refusal::staged(unknown)),
+        }
     }
 
     async fn check_keys(&self) -> Result<(), Refusal> {
