@@ -4,12 +4,17 @@ use std::time::{Duration, Instant};
 
 use super::commands::SCRIPT;
 use super::normal::Normaliser;
-use super::sandbox::{Done, Kind, Sandbox};
+use super::sandbox::{Done, Kind, Sandbox, is_release_11};
 
 /// Lines of `SCRIPT` where we differ on purpose, with the reason. A row that is not needed fails the test.
 const ON_PURPOSE: &[(&str, &str)] = &[(
     "volume create bad node1:/srv/b/in node1:/srv/b/in/side force",
     "stock compares new bricks with those of other volumes only; one brick inside another serves its files twice",
+)];
+/// The same, for GlusterFS 11 alone.
+const ON_PURPOSE_IN_11: &[(&str, &str)] = &[(
+    "volume heal nosuch info",
+    "stock answers ENOMEM for a volfile that does not exist, so the command cannot say what is wrong",
 )];
 
 /// One step's result, normalised.
@@ -36,6 +41,8 @@ fn outcome(sandbox: &Sandbox, names: &mut Normaliser, line: &str) -> Option<Stri
         _ => patiently(sandbox, line),
     };
     let (out, err) = (names.apply(&done.out), names.apply(&done.err));
+    // GlusterFS 11 shows this option of a new volume only until its daemon restarts.
+    let out = if is_release_11() { out.replace("nfs.disable: on\n", "") } else { out };
     let out = if line.starts_with("volume info") { sorted_options(&out) } else { out };
     Some(format!("exit {}\n{out}\n{err}", done.exit))
 }
@@ -108,9 +115,10 @@ fn stock_and_ours_say_the_same() {
     });
     let mut faults = Vec::new();
     let mut same = 0;
+    let on_purpose = [ON_PURPOSE, if is_release_11() { ON_PURPOSE_IN_11 } else { &[] }].concat();
     for ((line, stock), ours) in SCRIPT.iter().zip(&stock).zip(&ours) {
         let (Some(stock), Some(ours)) = (stock, ours) else { continue };
-        let reason = ON_PURPOSE.iter().find(|(known, _)| known == line);
+        let reason = on_purpose.iter().find(|(known, _)| known == line);
         match (stock == ours, reason) {
             (true, None) => same += 1,
             (false, Some(_)) => {}

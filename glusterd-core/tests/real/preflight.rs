@@ -46,8 +46,12 @@ fn a_pool_of_stocks_is_checked_before_the_first_start() {
     must(&field, 1, "cat /run/all > /run/hosts");
 
     let info = "/var/lib/glusterd/glusterd.info";
-    must(&field, 1, &format!("sed -i.was 's/version=.*/version=110000/' {info}"));
-    finds(&field, &["this node: its GlusterFS knows op-version 100000 at most"]);
+    let (later, finding) = match crate::sandbox::is_release_11() {
+        true => (120_000, "operating-version=120000: not supported"),
+        false => (110_000, "this node: its GlusterFS knows op-version 100000 at most"),
+    };
+    must(&field, 1, &format!("sed -i.was 's/version=.*/version={later}/' {info}"));
+    finds(&field, &[finding]);
     must(&field, 1, &format!("mv {info}.was {info}"));
     finds(&field, &[]);
 }
