@@ -30,6 +30,8 @@ impl Pool {
             members(pool.membership(1), n.into()).await;
         }
         masters(pool.membership(1), if nodes == 2 { 1 } else { nodes.into() }).await;
+        // A master is listed from the first step of its admission on; these changes follow the second.
+        pool.agrees(&[]).await;
         pool
     }
 

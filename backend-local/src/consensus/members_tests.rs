@@ -233,6 +233,25 @@ async fn a_cut_leader_is_replaced_and_knows_it() {
     cluster.stop().await;
 }
 
+/// Who asked for a change of the voters goes away between its two steps.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_abandoned_change_of_voters_is_finished() {
+    let mut cluster = TestCluster::start(3).await;
+    let leader = cluster.leader_among(&[0, 1, 2]).await;
+    let (stays, goes) = ((leader + 1) % 3, cluster.nodes[(leader + 2) % 3].identity.node);
+    // Without this member the first step cannot be committed.
+    cluster.cut(stays);
+    let retiring = cluster.nodes[leader].retire(goes);
+    tokio::time::timeout(Duration::from_millis(500), retiring).await.unwrap_err();
+    cluster.heal();
+    let deadline = Instant::now() + SOON;
+    while cluster.nodes[stays].members().iter().any(|member| member.node == goes && member.votes) {
+        assert!(Instant::now() < deadline, "not within {SOON:?}: the member still votes");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    cluster.stop().await;
+}
+
 /// A member that was away for longer than the log reaches back gets a snapshot.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_far_behind_gets_a_snapshot() {

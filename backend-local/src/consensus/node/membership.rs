@@ -211,11 +211,12 @@ impl RaftNode {
         self.change_members(ChangeMembers::RemoveNodes(left), false).await
     }
 
-    async fn change_members(
+    pub(super) async fn change_members(
         &self,
         change: ChangeMembers<u64, MemberInfo>,
         retain: bool,
     ) -> Result<()> {
+        let _under_way = self.changing_members.read().await;
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         loop {
             let changed = tokio::select! {

@@ -7,6 +7,7 @@
 mod early_election;
 mod expiry;
 mod health;
+mod joint_configuration;
 mod membership;
 mod peer_reports;
 mod raft_messages;
@@ -57,6 +58,8 @@ pub struct RaftNode {
     deadlines: SessionDeadlines,
     /// No other voter exists, or is about to: whatever is committed is applied here.
     alone: AtomicBool,
+    /// Held for reading by each call that changes the members.
+    changing_members: tokio::sync::RwLock<()>,
     health: watch::Sender<Health>,
     stopping: CancellationToken,
     /// The log's thread, which releases the directory when it ends.
@@ -142,6 +145,7 @@ impl RaftNode {
             transport,
             deadlines: SessionDeadlines::default(),
             alone: AtomicBool::new(false),
+            changing_members: tokio::sync::RwLock::default(),
             health: watch::Sender::new(Health::Ok),
             stopping: CancellationToken::new(),
             log_thread: Mutex::new(Some(log_thread)),
@@ -183,6 +187,7 @@ impl RaftNode {
             self.spawn(early_election::run(Arc::downgrade(&self), self.incarnation));
         }
         self.spawn(peer_reports::keep_marker_fresh(Arc::downgrade(&self)));
+        self.spawn(joint_configuration::finish_abandoned(Arc::downgrade(&self), self.leadership()));
         self.spawn(health::watch_for_quorum(Arc::downgrade(&self), self.health.subscribe()));
         let node = Arc::downgrade(&self);
         self.spawn(expiry::run(node.clone(), self.stopping.clone()));
