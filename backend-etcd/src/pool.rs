@@ -190,9 +190,12 @@ impl ConnectionPool {
     /// waited out, a known outage is not.
     fn patience(&self) -> Instant {
         let now = Instant::now();
+        let detect = self.access.detect;
+        // `health` follows a moment after the first answer that ends an outage.
+        let was_answered = self.quorum_at.lock().is_some_and(|at| at.elapsed() < detect);
         match &*self.health.borrow() {
-            Health::Unreachable { since } if since.elapsed() > self.access.detect => now,
-            _ => now + self.access.detect,
+            Health::Unreachable { since } if since.elapsed() > detect && !was_answered => now,
+            _ => now + detect,
         }
     }
 
