@@ -210,6 +210,29 @@ pub async fn eventually<F: Future<Output = bool>>(
     }
 }
 
+/// Repeats a call that must merely succeed: a server that was just healed may bring one more election with it, and
+/// servers that are short of time several. The last error is returned when the time for recovery is over.
+pub(crate) async fn steadily<T, F>(
+    cx: &CaseContext,
+    mut call: impl FnMut() -> F,
+) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    let end = Instant::now() + RECOVERY.max(cx.death() + cx.timing.ttl);
+    let passes = |kind: &ErrorKind| {
+        matches!(kind, ErrorKind::Unavailable | ErrorKind::Timeout | ErrorKind::SessionLost)
+    };
+    loop {
+        match call().await {
+            Err(error) if passes(&error.kind) && Instant::now() < end => {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+            answer => return answer,
+        }
+    }
+}
+
 pub async fn persistent(client: &CaseClient, name: &str) -> Result<Space, Error> {
     let space = Space::new(name)?;
     client.ensure_space(&space, SpaceKind::Persistent).await?;

@@ -1,7 +1,7 @@
 //! Outcome, errors and receipts (X1-X8, G2).
 
 use crate::CaseContext;
-use crate::case::{CaseClient, cases, eventually, key, within};
+use crate::case::{CaseClient, cases, eventually, key, steadily, within};
 use crate::harness::Fault;
 use coord_api::{
     CoordinatorExt, Effect, Error, ErrorKind, IdempotencyRecords, Key, Prefix, ReadOpts, Resolved,
@@ -154,7 +154,7 @@ cases! { error;
             assert_eq!(error.effect, Effect::None);
         }
         healed(&cx, &client).await?;
-        assert_eq!(value(&client, &k).await?, Some("v".into()));
+        assert_eq!(steadily(&cx, || value(&client, &k)).await?, Some("v".into()));
     }
 
     /// A call that has timed out while waiting for a connection is not sent after all.

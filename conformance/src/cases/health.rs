@@ -1,6 +1,6 @@
 //! Health and the life of a handle (H1, H2, G1, G3, G5, G6).
 
-use crate::case::{cases, eventually, key, refused, within};
+use crate::case::{cases, eventually, key, refused, steadily, within};
 use crate::harness::Fault;
 use coord_api::{CoordinatorExt, ErrorKind, Health, Prefix, ReadOpts, SessionOpts, SpaceKind, Txn};
 use futures_util::future::join_all;
@@ -102,8 +102,9 @@ cases! { health;
         let works = || async { client.barrier(Some(cx.timing.short)).await.is_ok() };
         let limit = cx.timing.detect + 10 * cx.timing.short;
         eventually(limit, "the handle works again", works).await;
-        assert_eq!(cx.open().await?.info().cluster_id, before);
-        assert!(client.get(&k, ReadOpts::default()).await?.0.is_some(), "acknowledged and lost");
+        assert_eq!(steadily(&cx, || cx.open()).await?.info().cluster_id, before);
+        let (kept, _) = steadily(&cx, || client.get(&k, ReadOpts::default())).await?;
+        assert!(kept.is_some(), "acknowledged and lost");
     }
 
     /// Handles come and go, and nothing of them stays.

@@ -1,6 +1,8 @@
 //! Three servers of which some are cut off, stopped or gone: who may still believe what.
 
-use crate::case::{CaseClient, cases, ephemeral, eventually, key, persistent, slack, within};
+use crate::case::{
+    CaseClient, cases, ephemeral, eventually, key, persistent, slack, steadily, within,
+};
 use crate::harness::Fault;
 use crate::{CaseContext, Fold};
 use coord_api::{
@@ -30,26 +32,6 @@ async fn works(cx: &CaseContext, client: &CaseClient) {
     eventually(cx.timing.detect + 5 * cx.timing.short, "the handle works", answers).await;
 }
 
-/// Repeats what sets a scene: a server that was just healed may bring one more election with it, and
-/// servers that are short of time several. Nothing is judged before.
-async fn steadily<T, F>(cx: &CaseContext, mut call: impl FnMut() -> F) -> Result<T, Error>
-where
-    F: Future<Output = Result<T, Error>>,
-{
-    let end = Instant::now() + FINDING_TOGETHER.max(gone(cx));
-    let passes = |kind: &ErrorKind| {
-        matches!(kind, ErrorKind::Unavailable | ErrorKind::Timeout | ErrorKind::SessionLost)
-    };
-    loop {
-        match call().await {
-            Err(error) if passes(&error.kind) && Instant::now() < end => {
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
-            answer => return answer,
-        }
-    }
-}
-
 /// A session of somebody whom no fault shall reach: it outlives what servers need to find together.
 async fn lasting(client: &CaseClient) -> Result<Arc<dyn Session>, Error> {
     client.session(long()).await
@@ -58,9 +40,6 @@ async fn lasting(client: &CaseClient) -> Result<Arc<dyn Session>, Error> {
 fn long() -> SessionOpts {
     SessionOpts { ttl: LONGEST, name: "lasting".into() }
 }
-
-/// Beside many others on few cores.
-const FINDING_TOGETHER: Duration = Duration::from_secs(60);
 
 /// As long as any service grants.
 const LONGEST: Duration = Duration::from_secs(40);

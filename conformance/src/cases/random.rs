@@ -1,6 +1,6 @@
 //! Random histories and whether an order explains them; random streams against the model.
 
-use crate::case::{CaseClient, cases, eventually, key, persistent};
+use crate::case::{CaseClient, cases, eventually, key, persistent, steadily};
 use crate::harness::Fault;
 use crate::history::{HistoryCounts, RecordedCall, check};
 use crate::load::{CallBudget, Load, marks};
@@ -48,13 +48,13 @@ async fn run<F: Future<Output = Result<(), Error>>>(
     );
     disturbed?;
     cx.heal().await?;
-    let last = cx.open().await?;
+    let last = steadily(cx, || cx.open()).await?;
     let works = || async { last.barrier(Some(cx.timing.short)).await.is_ok() };
     eventually(cx.timing.detect + 10 * cx.timing.short, "all is healed", works).await;
     let unread: usize = histories.iter().map(|(_, unread)| unread).sum();
     let history: Vec<RecordedCall> =
         histories.into_iter().flat_map(|(history, _)| history).collect();
-    let marks = marks(&last, &marked).await?;
+    let marks = steadily(cx, || marks(&last, &marked)).await?;
     match check(&history, &marks) {
         Ok(tally) => {
             let tally = HistoryCounts { unread, ..tally };
@@ -237,7 +237,8 @@ cases! { random;
         let sure = writer.await.expect("no panic");
         let works = || async { client.barrier(Some(cx.timing.short)).await.is_ok() };
         eventually(cx.timing.detect + 10 * cx.timing.short, "all is healed", works).await;
-        let all = client.list(&Prefix::all(&space), ReadOpts::default()).await?;
+        let prefix = Prefix::all(&space);
+        let all = steadily(&cx, || client.list(&prefix, ReadOpts::default())).await?;
         let lost = sure.iter().filter(|k| all.entry(k).is_none()).count();
         assert_eq!(lost, 0, "of {} acknowledged", sure.len());
     }
