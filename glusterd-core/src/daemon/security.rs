@@ -35,8 +35,7 @@ pub fn tls(settings: &Settings) -> anyhow::Result<Option<Tls>> {
     if !settings.secure_mgmt.unwrap_or_else(gluster_tls::is_switched_on) {
         return Ok(None);
     }
-    let tls = Tls::of_stock(Path::new(&certificate_folder_here()))
-        .context("management is to be encrypted")?;
+    let tls = Tls::of_stock(certificate_folder_here()).context("management is to be encrypted")?;
     tracing::info!("management connections are encrypted");
     Ok(Some(tls))
 }
@@ -70,7 +69,7 @@ pub fn trust(is_encrypted: bool) -> &'static str {
 /// What [`warn`] says, as texts.
 pub fn findings(settings: &Settings) -> Vec<String> {
     let url = super::address(&settings.coordinator).unwrap_or_default();
-    let mut secrets = vec![Path::new(&certificate_folder_here()).join("glusterfs.key")];
+    let mut secrets = vec![certificate_folder_here().join("glusterfs.key")];
     secrets.extend(settings.http.tls.as_ref().map(|(_, key)| key.clone()));
     let is_readable = |path: &Path| {
         let found = std::fs::metadata(path);
@@ -125,7 +124,7 @@ fn warnings(url: &str, secrets: &[PathBuf], is_readable: impl Fn(&Path) -> bool)
 /// Files of certificates that this node uses; `is_encrypted`: management is.
 pub fn certificates(settings: &Settings, is_encrypted: bool) -> Vec<String> {
     let own = settings.http.tls.as_ref().map(|(certificate, _)| certificate.clone());
-    let stock = Path::new(&certificate_folder_here()).join("glusterfs.pem");
+    let stock = certificate_folder_here().join("glusterfs.pem");
     let used = own.into_iter().chain(is_encrypted.then_some(stock));
     used.map(|path| path.display().to_string()).collect()
 }

@@ -4,7 +4,11 @@ use super::Host;
 use crate::model::Release;
 use futures_util::FutureExt;
 use std::env::consts::ARCH;
+use std::fs::File;
 use std::future::{Ready, ready};
+use std::io::{self, Read};
+use std::path::Path;
+use std::sync::LazyLock;
 
 /// Where distributions keep libraries; Debian's name a processor too.
 const LIBRARIES: [&str; 2] = ["/usr/lib64", "/usr/lib"];
@@ -50,27 +54,37 @@ pub fn release_here() -> Release {
 /// The folder is chosen when GlusterFS is built, so it is read out of the installed library: `/usr/lib/ssl` in Debian 12,
 /// `/etc/ssl` in Debian 13.
 pub async fn certificate_folder(host: &dyn Host) -> String {
-    let library = match newest_of(host).await {
-        Some((_, folder)) => {
-            host.read(&format!("{folder}/{TRANSPORT}"), TRANSPORT_BYTES_MAX).await.ok()
-        }
-        None => None,
-    };
-    certificate_folder_in(&library.unwrap_or_default())
+    let Some((_, folder)) = newest_of(host).await else { return USUAL_CERTIFICATES.to_owned() };
+    let path = format!("{folder}/{TRANSPORT}");
+    certificate_folder_in(&path, host.read(&path, TRANSPORT_BYTES_MAX).await)
 }
 
-/// The same for this machine, before there is a [`Host`].
-pub fn certificate_folder_here() -> String {
-    let library =
-        newest_here().and_then(|(_, folder)| std::fs::read(format!("{folder}/{TRANSPORT}")).ok());
-    certificate_folder_in(&library.unwrap_or_default())
+/// The same for this machine, before there is a [`Host`]. The library is read at the first call only.
+pub fn certificate_folder_here() -> &'static Path {
+    static FOLDER: LazyLock<String> = LazyLock::new(|| {
+        let Some((_, folder)) = newest_here() else { return USUAL_CERTIFICATES.to_owned() };
+        let path = format!("{folder}/{TRANSPORT}");
+        let mut library = Vec::new();
+        let read = File::open(&path)
+            .and_then(|file| file.take(TRANSPORT_BYTES_MAX).read_to_end(&mut library));
+        certificate_folder_in(&path, read.map(|_| library))
+    });
+    Path::new(&*FOLDER)
 }
 
-/// Texts in a library end with a zero.
-fn certificate_folder_in(library: &[u8]) -> String {
-    let texts = library.split(|byte| *byte == 0).filter_map(|text| std::str::from_utf8(text).ok());
-    let mut folders = texts.filter_map(|text| text.strip_suffix("/glusterfs.pem"));
-    folders.find(|folder| folder.starts_with('/')).unwrap_or(USUAL_CERTIFICATES).to_owned()
+/// The folder that the library at `path` names; else the usual one, and the log says why.
+fn certificate_folder_in(path: &str, library: io::Result<Vec<u8>>) -> String {
+    let named = library.and_then(|library| {
+        // Texts in a library end with a zero.
+        let texts = library.split(|byte| *byte == 0).filter_map(|text| str::from_utf8(text).ok());
+        let mut folders = texts.filter_map(|text| text.strip_suffix("/glusterfs.pem"));
+        let folder = folders.find(|folder| folder.starts_with('/')).map(str::to_owned);
+        folder.ok_or_else(|| io::Error::other("it names no folder for certificates"))
+    });
+    named.unwrap_or_else(|error| {
+        tracing::warn!("{path}: {error}; certificates are looked for in {USUAL_CERTIFICATES}");
+        USUAL_CERTIFICATES.to_owned()
+    })
 }
 
 async fn newest_of(host: &dyn Host) -> Option<(Release, String)> {

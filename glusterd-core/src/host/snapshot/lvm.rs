@@ -30,9 +30,12 @@ fn mount_options(snapshot: &BrickMount) -> String {
     }
 }
 
-async fn has_programs(host: &dyn Host) -> bool {
-    let names = host.list("/sbin").await.unwrap_or_default();
-    names.iter().any(|name| name == "lvcreate")
+/// If the folder cannot be listed, the call of a program tells what is wrong.
+async fn lacks_programs(host: &dyn Host) -> bool {
+    match host.list("/sbin").await {
+        Ok(names) => !names.iter().any(|name| name == "lvcreate"),
+        Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+    }
 }
 
 /// The volume group of a thin volume; `None`: the device is none.
@@ -115,7 +118,7 @@ impl SnapshotDriver for ThinLvm {
         if !mounted.device.starts_with("/dev/") {
             return Ok(None);
         }
-        if mounted.device.starts_with("/dev/mapper/") && !has_programs(host).await {
+        if mounted.device.starts_with("/dev/mapper/") && lacks_programs(host).await {
             return Err(NO_PROGRAMS.to_owned());
         }
         let Some(group) = group_of_thin(host, &mounted.device).await else { return Ok(None) };
