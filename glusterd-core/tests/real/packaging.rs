@@ -42,9 +42,13 @@ fn must(machine: &Sandbox, script: &str) -> Done {
     done
 }
 
-/// Makes the package of the daemon under test, once; it is used at once, so nothing is compressed.
+/// Makes the package of the daemon under test, once; it is used at once, so nothing is compressed. With `PACKAGE_IS_BUILT`
+/// in the environment the one in [`package_folder`] is used: there is no Rust under `scripts/release-11`.
 fn build_package() {
     static BUILT: Once = Once::new();
+    if std::env::var_os("PACKAGE_IS_BUILT").is_some() {
+        return;
+    }
     BUILT.call_once(|| {
         let mut build = Command::new(repository().join("packaging/build-deb"));
         build.args([format!("{}/glusterd", our_folder()), package_folder()]);
