@@ -14,7 +14,7 @@ mod acknowledged;
 mod remedy;
 mod steps;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Mutex;
@@ -254,14 +254,29 @@ impl Walk {
                 pending + if is_alone { 100 } else { 0 }
             });
             let is_written = Writer::rounds(&self.field.client).0 > count;
-            if missing.iter().sum::<u64>() <= 1 && is_written {
+            if missing.iter().sum::<u64>() <= 1 && is_written && self.are_bricks_settled() {
                 return;
             }
-            let why = format!("to be healed, 100 for missing peers: {missing:?}; {is_written}");
+            let why = format!(
+                "to be healed, 100 for missing peers: {missing:?}; written: {is_written}; settled: {}",
+                self.are_bricks_settled()
+            );
             assert!(Instant::now() < end, "{why}\n{}", self.field.logs());
             // Not at the next crawl, but now, if the copies see each other already.
             self.field.gluster(1, "volume heal v");
         }
+    }
+
+    /// Stock's daemon starts a brick anew when it takes a later version of the volume from a peer, some seconds after both
+    /// say that they are connected. So those daemons have one version, and after that the client is connected to all bricks.
+    fn are_bricks_settled(&self) -> bool {
+        let version = "grep ^version= /var/lib/glusterd/vols/v/info";
+        let of_stock = NODES.into_iter().filter(|node| self.kinds[node] == Kind::Stock);
+        let versions: BTreeSet<String> =
+            of_stock.map(|node| self.field.node(node).sh(version).out).collect();
+        let bricks =
+            format!("ss -Htnp state established dport != :{DAEMON_PORT} | grep -c '\"glusterfs\"'");
+        versions.len() <= 1 && self.field.client.sh(&bricks).out.trim() == NODES.len().to_string()
     }
 
     /// Stock's daemon may start a brick twice at once after a reboot, and then neither of them serves. That can happen again
