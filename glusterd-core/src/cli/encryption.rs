@@ -20,32 +20,44 @@ fn needs(volume: &Volume) -> Option<CheckEncryption> {
     })
 }
 
-/// Asks the nodes with bricks of a volume whose encryption changes. One that does not answer, or does not know the
-/// question yet, has refused nothing.
+/// Asks about each started volume whose encryption changes. The options of another one may be set in any order: it is
+/// asked about at its start.
 ///
 /// # Errors
-/// One of them could not encrypt: at the next start of its bricks every client would be locked out.
+/// As [`check_encryption_of`].
 pub async fn check_encryption(cx: &PlanContext<'_>, change: &OptionChange) -> Result<(), Refusal> {
-    for after in &change.volumes {
+    for after in change.volumes.iter().filter(|volume| volume.is_started()) {
         let before = cx.view.volumes.get(&after.name).and_then(|volume| needs(volume));
-        if let Some(needs) = needs(after).filter(|needs| before.as_ref() != Some(needs)) {
-            let mut answers = cx.ask_all(holders(cx.view, after), needs).await;
-            answers.retain(|(node, answer)| match answer {
-                Err(NodeError::NoResponse(why)) => {
-                    tracing::warn!(?node, why, "whether a node could encrypt is not known");
-                    false
-                }
-                _ => true,
-            });
-            all_done(cx.view, answers, STAGING)?;
+        if needs(after) != before {
+            check_encryption_of(cx, after).await?;
         }
     }
     Ok(())
 }
 
+/// Asks the nodes with bricks of the volume, if it is encrypted. One that does not answer, or does not know the question
+/// yet, has refused nothing.
+///
+/// # Errors
+/// One of them could not encrypt: at the next start of its bricks every client would be locked out.
+pub async fn check_encryption_of(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
+    let Some(needs) = needs(volume) else { return Ok(()) };
+    let mut answers = cx.ask_all(holders(cx.view, volume), needs).await;
+    answers.retain(|(node, answer)| match answer {
+        Err(NodeError::NoResponse(why)) => {
+            tracing::warn!(?node, why, "whether a node could encrypt is not known");
+            false
+        }
+        _ => true,
+    });
+    all_done(cx.view, answers, STAGING).map(drop)
+}
+
 #[cfg(test)]
 mod tests {
     use crate::cli::set::SetVolume;
+    use crate::cli::start::StartVolume;
+    use crate::model::Status;
     use crate::ops::scripted::ScriptedNodes;
     use crate::ops::{CheckEncryption, NodeRequest, NodeResponse};
     use crate::options::NodeFacts;
@@ -80,6 +92,28 @@ mod tests {
         check(&on, ("ssl.cipher-list", "none"), Some([usual, "none"]));
         check(&on, ("performance.read-ahead", "on"), None);
         check(&on, ("server.ssl", "off"), None);
+    }
+
+    #[test]
+    fn a_stopped_volume_is_asked_about_at_its_start() {
+        let nodes = ScriptedNodes::new(|_, request| match request {
+            NodeRequest::CheckEncryption(_) => {
+                NodeResponse::Refused { text: "no".into(), errno: 0 }
+            }
+            NodeRequest::OptionFacts(_) => NodeResponse::OptionFacts(NodeFacts::default()),
+            _ => NodeResponse::Done,
+        });
+        let mut volume = sample::volume("v", &["/b/v"]);
+        volume.status = Status::Stopped;
+        let set = SetVolume::switch("v", "server.ssl", "on");
+        nodes.run(&set, &sample::view(vec![volume.clone()]), &mut Dict::new()).unwrap();
+
+        volume.options.set("server.ssl", "on");
+        let mut asked = Dict::new();
+        asked.set_str("volname", "v");
+        let start = StartVolume::parse(&asked).unwrap();
+        let refused = nodes.run(&start, &sample::view(vec![volume]), &mut Dict::new()).err();
+        assert_eq!(refused.map(|no| no.text).as_deref(), Some("no"));
     }
 
     /// A node of an earlier build does not know the question.

@@ -3,6 +3,7 @@
 //! Facts: glusterd-volume-ops.c:1189-1385, 2306 (v10.3).
 
 use super::common::{self, CommandArgs, PRE_VALIDATION, all_done, holders};
+use super::encryption::check_encryption_of;
 use crate::model::{Refusal, Status, Volume};
 use crate::ops::{Access, CheckStart, CommandHooks, Commit, Operation, PlanContext};
 use crate::rpc::Dict;
@@ -62,6 +63,9 @@ impl Operation for StartVolume {
         let check = CheckStart { volume: self.volume.clone(), force: self.force };
         let checked = cx.ask_all(holders(cx.view, volume), check).await;
         all_done(cx.view, checked, PRE_VALIDATION)?;
+        if !self.force {
+            check_encryption_of(cx, volume).await?;
+        }
         common::put_id(cx.view, &self.volume, reply);
         Ok(Some(self.commit(cx, volume)))
     }
