@@ -254,12 +254,12 @@ impl Walk {
                 pending + if is_alone { 100 } else { 0 }
             });
             let is_written = Writer::rounds(&self.field.client).0 > count;
-            if missing.iter().sum::<u64>() <= 1 && is_written && self.are_bricks_settled() {
+            let is_settled = self.are_bricks_settled();
+            if missing.iter().sum::<u64>() <= 1 && is_written && is_settled {
                 return;
             }
             let why = format!(
-                "to be healed, 100 for missing peers: {missing:?}; written: {is_written}; settled: {}",
-                self.are_bricks_settled()
+                "to be healed, 100 for missing peers: {missing:?}; written: {is_written}; settled: {is_settled}"
             );
             assert!(Instant::now() < end, "{why}\n{}", self.field.logs());
             // Not at the next crawl, but now, if the copies see each other already.
