@@ -80,6 +80,11 @@ impl FakeHost {
         self.state.lock().local.insert(host.to_owned());
     }
 
+    /// From now on that machine takes connections.
+    pub fn add_reachable(&self, host: &str) {
+        self.state.lock().reachable.insert(host.to_owned());
+    }
+
     /// Ends a process as `kill -9` from outside would: its pid file stays.
     pub fn kill(&self, pid: i32) {
         self.end(pid);

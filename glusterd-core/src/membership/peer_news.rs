@@ -36,7 +36,7 @@ struct Told {
 impl Told {
     /// What is new. A member that was detached has not gone: the command for it sends an event of its own.
     fn take_in(&mut self, view: &View) -> Vec<OperatorEvent> {
-        let up = &view.alive | &view.reached;
+        let up = view.up();
         let mut news = Vec::new();
         for peer in view.others() {
             let host = peer.hostnames.first().cloned().unwrap_or_else(|| peer.id.to_string());

@@ -75,8 +75,11 @@ pub async fn track_reachable_peers(
             count(&store, &ways, &mut counted, true).await;
             drop(timeout(PAUSE, session.wait_for(Option::is_some)).await);
         }
-        store.stop_counting();
-        drop(timeout(RETURN, session.wait_for(Option::is_none)).await);
+        let missed = store.stop_counting();
+        tokio::select! {
+            _ = timeout(RETURN, session.wait_for(Option::is_none)) => {}
+            () = confirm(&store, &ways, &counted.answerers, missed) => {}
+        }
         counted = Reached::default();
         store.forget_reachable_peers();
     }
@@ -97,7 +100,25 @@ async fn count(store: &Store, ways: &Ways, counted: &mut Reached, are_all: bool)
     up.insert(view.me);
     perhaps.extend(&up);
     let are_certain = view.is_server_quorum(&up) || !view.is_server_quorum(&perhaps);
-    store.count(ReachablePeers { up, are_certain, are_all });
+    store.count(ReachablePeers { up, are_certain, are_all, missed: BTreeSet::new() });
+}
+
+/// Tries the members that were out of reach until each answers; never completes. If this node was the one that was cut off,
+/// they take no new session, and only an answer shows that their old one is in use.
+async fn confirm(store: &Store, ways: &Ways, answerers: &Arc<Answerers>, mut missed: Vec<Peer>) {
+    let me = store.view().me;
+    loop {
+        let dial = |peer| contact(ways.clone(), answerers.clone(), me, peer);
+        let dials: Vec<_> = missed.iter().cloned().map(dial).collect();
+        let mut dials = stream::iter(dials).buffer_unordered(DIALS_MAX);
+        while let Some((node, contact)) = dials.next().await {
+            if contact.address().is_some() {
+                store.confirm_peer(node);
+                missed.retain(|peer| peer.id != node);
+            }
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
 }
 
 /// The best of what became of all the peer's names.
@@ -193,8 +214,14 @@ impl Reached {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::fake::FakeHost;
     use crate::membership::Unanswered;
+    use crate::model::PeerState;
+    use crate::store::{Edit, Freshness, Pool, keys::ALIVE};
+    use crate::supervise::sample::{ME, OTHER};
     use async_trait::async_trait;
+    use coord_api::{Key, Revision, Session, SessionOpts, Txn, mem::Mem};
+    use tokio::time::sleep;
 
     /// Says this of whoever is asked, after a while.
     #[derive(Debug)]
@@ -237,6 +264,50 @@ mod tests {
         // Stock's daemon does not say, and a frozen one says nothing.
         check(Ok(None), 0, accepted).await;
         check(Err(Unanswered::Away), 10, accepted).await;
+    }
+
+    async fn announce(store: &Store, node: NodeId) -> Arc<dyn Session> {
+        let opts = SessionOpts { ttl: Duration::from_secs(60), name: node.to_string() };
+        let session = store.coordinator().session(opts).await.unwrap();
+        let key = Key::ephemeral(&ALIVE, &store.pool().alive_name(node), session.id(), 0).unwrap();
+        session.txn(Txn::new().put_ephemeral(&key, "{}")).await.unwrap();
+        session
+    }
+
+    /// Sessions do not end during an outage. Bricks were started on the word of one, and were ended again a moment later.
+    #[tokio::test(start_paused = true)]
+    async fn a_session_from_before_an_outage_does_not_bring_a_member_back() {
+        for takes_new_session in [true, false] {
+            let pool = Pool(uuid::Uuid::from_u128(1));
+            let store = Store::open(Mem::new().connect("a"), pool, View::alone(ME));
+            let versioned = store.followed_to(Revision(0), RETURN).await.unwrap();
+            let (hostnames, state) = (vec!["other".to_owned()], PeerState::Befriended);
+            let peer = Edit::PutPeer(Peer { id: OTHER, hostnames, state });
+            store.commit(&versioned, &[peer]).await.unwrap();
+            let (own, _old) = (announce(&store, ME).await, announce(&store, OTHER).await);
+            let announced = Arc::new(Announced::new(Some(own.clone())));
+            let host = Arc::new(FakeHost::new(1));
+            let client = Arc::new(Says(Ok(Some(OTHER)), Duration::ZERO));
+            let (shared, session) = (store.clone(), announced.clone());
+            tokio::spawn(track_reachable_peers(shared, host.clone(), client, session));
+            let check = async |after, freshness, has_quorum| {
+                sleep(after).await;
+                let view = store.view();
+                assert_eq!((view.freshness, view.has_server_quorum()), (freshness, has_quorum));
+            };
+            check(PAUSE, Freshness::Current, true).await;
+            announced.send_replace(None);
+            check(GRACE + PAUSE, Freshness::Stale, false).await;
+            announced.send_replace(Some(own));
+            check(PAUSE, Freshness::Current, false).await;
+            let mut _new = None;
+            match takes_new_session {
+                true => _new = Some(announce(&store, OTHER).await),
+                // It was this node that was cut off.
+                false => host.add_reachable("other"),
+            }
+            check(PAUSE * 2, Freshness::Current, true).await;
+        }
     }
 
     #[test]

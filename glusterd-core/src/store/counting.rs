@@ -3,6 +3,7 @@
 use super::live::Store;
 use super::reachable_peers::ReachablePeers;
 use super::view::{Freshness, View};
+use crate::model::{NodeId, Peer};
 use std::sync::Arc;
 
 impl Store {
@@ -18,7 +19,7 @@ impl Store {
             }
             reachable.put_into(&mut view);
             let shown = |view: &View| {
-                (view.freshness, view.counted, view.alive.clone(), view.reached.clone())
+                (view.freshness, view.counted, view.alive.clone(), view.reached.clone(), view.up())
             };
             let changed = shown(known) != shown(&view);
             if changed {
@@ -29,9 +30,24 @@ impl Store {
     }
 
     /// From here on it is again what the coordinator says, and with it whoever was counted last: they
-    /// may be slower in coming back to it.
-    pub fn stop_counting(&self) {
-        self.reachable.send_modify(|reachable| reachable.are_all = false);
+    /// may be slower in coming back to it. Returns the members that were not counted.
+    pub fn stop_counting(&self) -> Vec<Peer> {
+        let up = self.reachable.borrow().up.clone();
+        let view = self.view();
+        let missed: Vec<Peer> = view.others().filter(|at| !up.contains(&at.id)).cloned().collect();
+        self.reachable.send_modify(|reachable| {
+            reachable.are_all = false;
+            reachable.missed = missed.iter().map(|peer| peer.id).collect();
+        });
+        missed
+    }
+
+    /// A member that [`Store::stop_counting`] has returned answers again.
+    pub fn confirm_peer(&self, node: NodeId) {
+        self.reachable.send_modify(|reachable| {
+            reachable.missed.remove(&node);
+            reachable.up.insert(node);
+        });
     }
 
     /// Nobody counts any more but whom the coordinator names.

@@ -101,6 +101,9 @@ async fn follow_pool(store: &Arc<Store>, place: PoolMembership) -> FollowEnd {
         if open.is_none() {
             return FollowEnd::Closed;
         }
+        if reachable.borrow().are_all {
+            present.note_outage();
+        }
         if belongs.is_unsaid() && !say_where(store, place).await {
             return FollowEnd::Closed;
         }
@@ -119,7 +122,11 @@ async fn follow_pool(store: &Arc<Store>, place: PoolMembership) -> FollowEnd {
                 records.builder.set_alive(present.nodes(place.pool), place.node);
                 let mut versioned =
                     records.builder.versioned_view(revision, Freshness::Current, Some(version));
-                reachable.borrow().put_into(Arc::make_mut(&mut versioned.view));
+                let view = Arc::make_mut(&mut versioned.view);
+                if !reachable.borrow().missed.is_empty() {
+                    view.unconfirmed = present.with_old_sessions(place.pool);
+                }
+                reachable.borrow().put_into(view);
                 store.publish(versioned);
             }
             Some(_) => {}

@@ -4,13 +4,15 @@
 
 use super::keys::Pool;
 use crate::model::NodeId;
-use coord_api::{Change, WatchEvent};
-use std::collections::{BTreeSet, HashMap};
+use coord_api::{Change, Key, WatchEvent};
+use std::collections::{BTreeSet, HashSet};
 
 /// Announcements of running daemons.
 #[derive(Default)]
 pub struct Present {
-    names: HashMap<coord_api::Key, ()>,
+    names: HashSet<Key>,
+    /// The announcements that were there during the last outage.
+    before_outage: HashSet<Key>,
     /// `false` while the stream has a gap.
     pub synced: bool,
     /// Parts of a snapshot are coming in.
@@ -25,7 +27,7 @@ impl Present {
                     self.names.clear();
                 }
                 self.synced = false;
-                self.names.extend(entries.into_iter().map(|entry| (entry.key, ())));
+                self.names.extend(entries.into_iter().map(|entry| entry.key));
             }
             // Resumed, what was known before the gap still holds.
             WatchEvent::Synced { .. } => {
@@ -35,7 +37,7 @@ impl Present {
             WatchEvent::Changes { changes, .. } => {
                 for change in changes {
                     match change {
-                        Change::Put(entry) => self.names.insert(entry.key, ()),
+                        Change::Put(entry) => self.names.insert(entry.key),
                         Change::Delete { key } => self.names.remove(&key),
                     };
                 }
@@ -48,13 +50,25 @@ impl Present {
         }
     }
 
-    /// `POOL.NODE@session-counter`, so a node is up as long as one of its sessions is.
-    pub fn nodes(&self, pool: Pool) -> BTreeSet<NodeId> {
-        let pool = format!("{}.", pool.0);
-        let id = |name: &str| {
-            let rest = name.strip_prefix(&pool)?;
-            NodeId::parse(rest.split('@').next()?)
-        };
-        self.names.keys().filter_map(|key| id(key.name())).collect()
+    /// Notes that this node has no session with the coordination service now.
+    pub fn note_outage(&mut self) {
+        self.before_outage.clone_from(&self.names);
     }
+
+    /// A node is up as long as one of its sessions is.
+    pub fn nodes(&self, pool: Pool) -> BTreeSet<NodeId> {
+        nodes_of(pool, self.names.iter())
+    }
+
+    /// The nodes whose sessions are all from before the last outage.
+    pub fn with_old_sessions(&self, pool: Pool) -> BTreeSet<NodeId> {
+        &self.nodes(pool) - &nodes_of(pool, self.names.difference(&self.before_outage))
+    }
+}
+
+/// An announcement is called `POOL.NODE@session-counter`.
+fn nodes_of<'a>(pool: Pool, keys: impl Iterator<Item = &'a Key>) -> BTreeSet<NodeId> {
+    let pool = format!("{}.", pool.0);
+    let id = |name: &str| NodeId::parse(name.strip_prefix(&pool)?.split('@').next()?);
+    keys.filter_map(|key| id(key.name())).collect()
 }

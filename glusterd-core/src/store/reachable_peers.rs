@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReachablePeers {
     pub up: BTreeSet<NodeId>,
+    /// The members that were out of reach at the end of an outage, and have not answered since.
+    pub missed: BTreeSet<NodeId>,
     /// `false`: others may be up, or about to be.
     pub are_certain: bool,
     /// The coordinator has no say in it now.
@@ -18,6 +20,8 @@ impl ReachablePeers {
     /// Beside those that have a session, for server quorum.
     pub(super) fn put_into(&self, view: &mut View) {
         view.reached = self.up.iter().copied().filter(|up| view.peers.contains_key(up)).collect();
-        view.counted = self.are_certain || view.is_server_quorum(&view.alive);
+        view.unconfirmed.retain(|node| self.missed.contains(node));
+        view.counted =
+            self.are_certain || view.is_server_quorum(&(&view.alive - &view.unconfirmed));
     }
 }

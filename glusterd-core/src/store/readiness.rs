@@ -79,6 +79,7 @@ pub(super) fn before_ready(
     view.alive.clone_from(&seen.view.alive);
     view.alive.retain(|node| *node == me || files.peers.contains_key(node));
     view.alive.insert(me);
+    view.unconfirmed.clone_from(&seen.view.unconfirmed);
     reachable.put_into(&mut view);
     VersionedView { view: Arc::new(view), behind: Arc::default(), ..seen.clone() }
 }

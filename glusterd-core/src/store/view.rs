@@ -40,6 +40,9 @@ pub struct View {
     /// no quorum. They count for server quorum and for nothing else: they may run stock's daemon, or be
     /// on their way to the coordination service.
     pub reached: BTreeSet<NodeId>,
+    /// Members that were out of reach during an outage of the coordination service and have only a session from before
+    /// it. No session ends during an outage, so this one proves nothing: they do not count for server quorum.
+    pub unconfirmed: BTreeSet<NodeId>,
     /// `false`: it is not certain yet who is up.
     pub counted: bool,
     /// In name order, as every listing shows them.
@@ -65,6 +68,7 @@ impl View {
             peers: Arc::default(),
             alive: BTreeSet::from([me]),
             reached: BTreeSet::new(),
+            unconfirmed: BTreeSet::new(),
             counted: true,
             volumes: Arc::default(),
             snapshots: Arc::default(),
@@ -135,7 +139,12 @@ impl View {
     ///
     /// Source: glusterd-server-quorum.c:200-330 (v10.3).
     pub fn has_server_quorum(&self) -> bool {
-        self.is_server_quorum(&(&self.alive | &self.reached))
+        self.is_server_quorum(&self.up())
+    }
+
+    /// The members that count for server quorum.
+    pub fn up(&self) -> BTreeSet<NodeId> {
+        &(&self.alive - &self.unconfirmed) | &self.reached
     }
 
     /// The same, were these members up.
