@@ -14,16 +14,17 @@ use tokio::net::TcpStream;
 /// One request of so many is said to be in progress first.
 const IN_PROGRESS_OF: usize = 16;
 
+pub const END_SESSION: conformance::EndSession = |url, session| {
+    Box::pin(async move {
+        let opts = coord_api::OpenOpts::default();
+        let (driver, namespace) = backend_concoord::driver(&url, &opts)?;
+        backend_log::end_session(driver, namespace, session, &opts).await
+    })
+};
+
 pub fn start() -> FakeService<backend_concoord::Concoord> {
-    let end_session: conformance::EndSession = |url, session| {
-        Box::pin(async move {
-            let opts = coord_api::OpenOpts::default();
-            let (driver, namespace) = backend_concoord::driver(&url, &opts)?;
-            backend_log::end_session(driver, namespace, session, &opts).await
-        })
-    };
     let (replicas, backend) = (FakeConcoord::default(), backend_concoord::Concoord);
-    FakeService::start("ConCoord, 3 fakes", replicas, backend, "", end_session)
+    FakeService::start("ConCoord, 3 fakes", replicas, backend, "", END_SESSION)
         .expect("ports")
         .led()
 }
