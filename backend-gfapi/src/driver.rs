@@ -12,10 +12,11 @@ use coord_api::{Error, ErrorKind, Member, Result};
 use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// Whoever has written a record changes the log's file that ends so, and the bricks tell everybody who has looked at it.
-const BELL: &str = "bell";
+const SIGNAL: &str = "bell";
 /// Bytes of the largest file that is read.
 const FILE_MAX: usize = 4 << 20;
 
@@ -31,6 +32,8 @@ pub struct GfapiDriver {
     /// A complete file whose name was taken when it was to get it. Whoever was late once has only to link the next time,
     /// and is faster than who has to write first.
     prepared: Arc<Mutex<Option<PreparedFile>>>,
+    /// Whether the bricks know that this client waits for the signal.
+    has_looked: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -64,7 +67,8 @@ pub fn error_of(error: &io::Error) -> Error {
 
 impl GfapiDriver {
     pub fn new(volume: GfapiVolume, hosts: Vec<String>) -> GfapiDriver {
-        GfapiDriver { volume: Arc::new(volume), hosts, prepared: Arc::default() }
+        let (prepared, has_looked) = Default::default();
+        GfapiDriver { volume: Arc::new(volume), hosts, prepared, has_looked }
     }
 
     /// Runs calls on a thread where they may block.
@@ -179,23 +183,26 @@ impl LogDriver for GfapiDriver {
     }
 
     async fn announce(&self, log: &str) {
-        let bell = format!("/{log}.{BELL}");
-        let ring = move |volume: &GfapiVolume| match volume.touch(&bell) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                volume.create(&bell, b"!").map_err(|error| error_of(&error))
-            }
-            done => done.map_err(|error| error_of(&error)),
-        };
+        let path = format!("/{log}.{SIGNAL}");
         // Everybody looks by itself as well.
-        self.on_thread(ring).await.ok();
+        self.on_thread(move |volume| Ok(volume.touch(&path).ok())).await.ok();
     }
 
     async fn announced(&self, log: &str) {
         // The bricks tell whoever has looked at the file lately, and forget that when they restart.
-        let bell = format!("/{log}.{BELL}");
-        let look =
-            move |volume: &GfapiVolume| volume.length(&bell).map_err(|error| error_of(&error));
+        let path = format!("/{log}.{SIGNAL}");
+        let look = move |volume: &GfapiVolume| {
+            if matches!(volume.length(&path), Ok(None)) && volume.create(&path, &[]).is_err() {
+                // Another one was faster.
+                volume.length(&path).ok();
+            }
+            Ok(())
+        };
         self.on_thread(look).await.ok();
+        if !self.has_looked.swap(true, Ordering::Relaxed) {
+            // Nobody has told of a record that was written before this first look.
+            return;
+        }
         self.volume.changed().notified().await;
         tokio::time::sleep(EVENTS_TOGETHER).await;
         tokio::select! {

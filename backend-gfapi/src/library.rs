@@ -2,7 +2,7 @@
 //!
 //! All calls block. The library is never unloaded, for its threads stay.
 //!
-//! Facts: signatures, api/src/glfs.h; who frees an upcall, glfs.h at `glfs_upcall_cbk` (v10.3).
+//! Facts: signatures, api/src/glfs.h; who frees an upcall, glfs.h at `glfs_upcall_cbk`; its flags, glfs-handles.h:54 (v10.3).
 
 #![allow(unsafe_code, reason = "a C library")]
 
@@ -18,8 +18,10 @@ use tokio::sync::Notify;
 const NAME: &str = "libgfapi.so.0";
 /// The library's level for errors.
 const LOG_ERRORS: c_int = 4;
-/// Every kind of upcall.
-const ALL_UPCALLS: u32 = u32::MAX;
+/// The kind of upcall that tells of a changed file or folder: as a bit for registering, and as an upcall's reason.
+const INVALIDATION: u32 = 1;
+/// The flag of such an upcall for a write. A new name in a folder does not set it.
+const SIZE_CHANGED: u64 = 0x08;
 
 /// A volume, as the library has it.
 #[repr(C)]
@@ -48,6 +50,9 @@ struct Functions {
     stat: unsafe extern "C" fn(*mut RawVolume, *const c_char, *mut libc::stat) -> c_int,
     upcall_register:
         unsafe extern "C" fn(*mut RawVolume, u32, Option<UpcallFunction>, *mut c_void) -> c_int,
+    upcall_get_reason: unsafe extern "C" fn(*mut c_void) -> u32,
+    upcall_get_event: unsafe extern "C" fn(*mut c_void) -> *mut c_void,
+    upcall_inode_get_flags: unsafe extern "C" fn(*mut c_void) -> u64,
     free: unsafe extern "C" fn(*mut c_void),
 }
 
@@ -81,17 +86,27 @@ fn load() -> Result<Functions, libloading::Error> {
             unlink: *library.get(b"glfs_unlink\0")?,
             stat: *library.get(b"glfs_stat\0")?,
             upcall_register: *library.get(b"glfs_upcall_register\0")?,
+            upcall_get_reason: *library.get(b"glfs_upcall_get_reason\0")?,
+            upcall_get_event: *library.get(b"glfs_upcall_get_event\0")?,
+            upcall_inode_get_flags: *library.get(b"glfs_upcall_inode_get_flags\0")?,
             free: *library.get(b"glfs_free\0")?,
         })
     }
 }
 
-/// Wakes who waits for changes; called on the library's own threads.
-unsafe extern "C" fn upcall(event: *mut c_void, waker: *mut c_void) {
-    if let Ok(functions) = functions() {
-        // SAFETY: the event is ours to free; the waker lives as long as the volume.
-        unsafe {
-            (functions.free)(event);
+/// Wakes who waits for a write; called on the library's own threads. The bricks also tell every client of every file that is
+/// created, and each heartbeat is one: to look at the log then would cost a pool the square of its nodes.
+unsafe extern "C" fn upcall(upcall: *mut c_void, waker: *mut c_void) {
+    let Ok(functions) = functions() else { return };
+    // SAFETY: the upcall is ours until we free it, and has an event of the kind that its reason names; the waker lives as
+    // long as the volume.
+    unsafe {
+        let event = (functions.upcall_get_event)(upcall);
+        let is_write = (functions.upcall_get_reason)(upcall) == INVALIDATION
+            && !event.is_null()
+            && (functions.upcall_inode_get_flags)(event) & SIZE_CHANGED != 0;
+        (functions.free)(upcall);
+        if is_write {
             (*waker.cast::<Notify>()).notify_one();
         }
     }
@@ -152,12 +167,12 @@ impl GfapiVolume {
             done((functions.init)(raw))?;
             let waker = Arc::as_ptr(&volume.changed).cast_mut().cast();
             // A negative result means that there are no upcalls: whoever waits looks by itself.
-            (functions.upcall_register)(raw, ALL_UPCALLS, Some(upcall), waker);
+            (functions.upcall_register)(raw, INVALIDATION, Some(upcall), waker);
             Ok(volume)
         }
     }
 
-    /// Woken by changes of files that were looked at.
+    /// Woken by writes to files that were looked at.
     pub fn changed(&self) -> &Notify {
         &self.changed
     }

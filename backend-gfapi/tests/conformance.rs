@@ -168,6 +168,16 @@ impl Tcp for Bricks {
         }
     }
 
+    fn timing(&self) -> Timing {
+        // GlusterFS's client waits three seconds before it connects again, so sessions have the daemon's own time. Of two
+        // handles that write all the time one may wait for a while.
+        Timing {
+            ttl: Duration::from_secs(10),
+            request: Duration::from_secs(20),
+            ..Timing::default()
+        }
+    }
+
     async fn inject(&self, fault: &Fault) -> Result<()> {
         match fault {
             Fault::KillServer(at) => {
