@@ -25,15 +25,21 @@ mod volumes;
 mod watch;
 
 use super::context::HttpContext;
-use axum::{Json, Router, routing::get};
+use axum::http::header::CONTENT_TYPE;
+use axum::{Router, routing::get};
+use std::sync::LazyLock;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+/// Made at the first request, and kept as text: as a tree of values it takes megabytes, and a router copies what its handlers
+/// hold.
+static DOCUMENT: LazyLock<String> =
+    LazyLock::new(|| document::finished(calls().get_openapi()).to_string());
+
 /// The calls, and the document beside them.
 pub fn routes(context: &HttpContext) -> (Router, Router) {
-    let (router, document) = calls().with_state(context.clone()).split_for_parts();
-    let document = document::finished(&document);
-    let shown = get(move || async move { Json(document) });
+    let (router, _) = calls().with_state(context.clone()).split_for_parts();
+    let shown = get(|| async { ([(CONTENT_TYPE, "application/json")], DOCUMENT.as_str()) });
     (router, Router::new().route("/api/v1/openapi.json", shown))
 }
 
