@@ -267,7 +267,7 @@ mod tests {
     }
 
     async fn announce(store: &Store, node: NodeId) -> Arc<dyn Session> {
-        let opts = SessionOpts { ttl: Duration::from_secs(60), name: node.to_string() };
+        let opts = SessionOpts { ttl: Duration::from_secs(20), name: node.to_string() };
         let session = store.coordinator().session(opts).await.unwrap();
         let key = Key::ephemeral(&ALIVE, &store.pool().alive_name(node), session.id(), 0).unwrap();
         session.txn(Txn::new().put_ephemeral(&key, "{}")).await.unwrap();
