@@ -16,18 +16,11 @@ const SUM_IS_ZERO: u32 = 70_000;
 pub const CONF: &str = "quota.conf";
 pub const CKSUM: &str = "quota.cksum";
 
-fn code(kind: LimitKind) -> u8 {
-    match kind {
-        LimitKind::Usage => 1,
-        LimitKind::Objects => 2,
-    }
-}
-
 pub fn conf(list: &QuotaList) -> Vec<u8> {
     let mut out = HEADER.to_vec();
     for limit in &list.limits {
         out.extend_from_slice(limit.gfid.as_bytes());
-        out.push(code(limit.kind));
+        out.push(limit.kind as u8);
     }
     out
 }
@@ -61,7 +54,7 @@ pub fn parse(conf: &[u8], cksum: &str) -> Result<QuotaList, &'static str> {
     }
     let limit = |bytes: &[u8]| {
         let kinds = [LimitKind::Usage, LimitKind::Objects];
-        let kind = kinds.into_iter().find(|kind| code(*kind) == bytes[16]);
+        let kind = kinds.into_iter().find(|kind| *kind as u8 == bytes[16]);
         let gfid = Uuid::from_slice(&bytes[..16]).ok()?;
         Some(QuotaLimit { gfid, kind: kind? })
     };

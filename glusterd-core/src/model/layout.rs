@@ -23,6 +23,15 @@ impl Kind {
     pub fn from_code(code: u32) -> Option<Kind> {
         [Kind::Distribute, Kind::Replicate, Kind::Disperse].into_iter().find(|k| k.code() == code)
     }
+
+    /// The translator that makes a subvolume of bricks; plain ones have none.
+    pub fn translator(self) -> Option<&'static str> {
+        match self {
+            Kind::Distribute => None,
+            Kind::Replicate => Some("replicate"),
+            Kind::Disperse => Some("disperse"),
+        }
+    }
 }
 
 /// Counts per subvolume. `replica` is 1 unless replicate and includes the arbiter, but not a thin

@@ -59,6 +59,11 @@ impl OptionList {
     pub fn flag(&self, key: &str) -> Option<bool> {
         self.value(key).and_then(boolean)
     }
+
+    /// Whether it is set, and to a word for yes.
+    pub fn is_on(&self, key: &str) -> bool {
+        self.flag(key) == Some(true)
+    }
 }
 
 /// Source: libglusterfs/src/common-utils.c `gf_string2boolean` (v10.3).

@@ -9,10 +9,11 @@ use uuid::Uuid;
 /// Limits in one list: it shares the record of its volume, which a coordinator bounds.
 pub const QUOTA_LIMITS_MAX: usize = 8000;
 
+/// With their numbers in `quota.conf`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LimitKind {
-    Usage,
-    Objects,
+    Usage = 1,
+    Objects = 2,
 }
 
 /// A directory by its GlusterFS id. Stored as `u` or `o`, then the id in hexadecimal.

@@ -10,7 +10,8 @@ const DAY_S: u64 = 24 * HOUR_S;
 /// 1970 began on a Thursday.
 const MONDAY_S: u64 = 4 * DAY_S;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 pub enum SnapshotInterval {
     Hourly,
     Daily,
@@ -20,14 +21,6 @@ pub enum SnapshotInterval {
 impl SnapshotInterval {
     const ALL: [SnapshotInterval; 3] =
         [SnapshotInterval::Hourly, SnapshotInterval::Daily, SnapshotInterval::Weekly];
-
-    pub fn text(self) -> &'static str {
-        match self {
-            SnapshotInterval::Hourly => "hourly",
-            SnapshotInterval::Daily => "daily",
-            SnapshotInterval::Weekly => "weekly",
-        }
-    }
 
     /// When the interval began that is under way; in UTC, weeks on Monday.
     pub fn begin_s(self, now_s: u64) -> u64 {
@@ -61,7 +54,8 @@ impl SnapshotSchedule {
         }
         for part in text.split(',') {
             let (word, kept) = part.trim().split_once('=')?;
-            let known = SnapshotInterval::ALL.into_iter().find(|known| known.text() == word)?;
+            let known =
+                SnapshotInterval::ALL.into_iter().find(|known| known.to_string() == word)?;
             let kept = kept.parse().ok().filter(|kept| (1..=KEPT_MAX).contains(kept))?;
             if schedule.iter().any(|(other, _)| *other == known) {
                 return None;

@@ -62,7 +62,7 @@ fn due(view: &View, volume: &Volume, now_s: u64) -> Vec<ScheduledWork> {
     let most = usize::try_from(SnapshotLimits::of(view, volume).hard).unwrap_or(usize::MAX);
     let (mut work, mut count) = (Vec::new(), all.len());
     for (interval, kept) in schedule.iter() {
-        let name = format!("{}_{}", volume.name, interval.text());
+        let name = format!("{}_{interval}", volume.name);
         let prefix = format!("{name}_GMT-");
         let is_one = |snapshot: &&&Arc<VolumeSnapshot>| snapshot.name.as_str().starts_with(&prefix);
         let mut taken: Vec<_> = all.iter().filter(is_one).collect();
