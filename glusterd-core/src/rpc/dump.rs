@@ -23,31 +23,21 @@ xdr_struct! {
     pub struct CommonRsp { op_ret: i32, op_errno: i32, xdata: Vec<u8> }
 
     pub struct ProgramEntry { name: String, number: u64, version: u64 }
+
+    pub struct DumpRsp { gfs_id: u64, op_ret: i32, op_errno: i32, programs: Vec<ProgramEntry> }
 }
 
-/// Shape: u64 gfs_id, i32 op_ret, i32 op_errno, then for each program a 1 and the entry, then a 0.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct DumpRsp {
-    pub gfs_id: u64,
-    pub op_ret: i32,
-    pub op_errno: i32,
-    pub programs: Vec<ProgramEntry>,
-}
-
-impl Xdr for DumpRsp {
+/// Shape: for each program a 1 and the entry, then a 0.
+impl Xdr for Vec<ProgramEntry> {
     fn encode(&self, out: &mut Writer) {
-        self.gfs_id.encode(out);
-        self.op_ret.encode(out);
-        self.op_errno.encode(out);
-        for program in &self.programs {
+        for program in self {
             out.u32(1);
             program.encode(out);
         }
         out.u32(0);
     }
 
-    fn decode(from: &mut Reader<'_>) -> Result<DumpRsp, XdrError> {
-        let (gfs_id, op_ret, op_errno) = (from.u64()?, i32::decode(from)?, i32::decode(from)?);
+    fn decode(from: &mut Reader<'_>) -> Result<Vec<ProgramEntry>, XdrError> {
         let mut programs = Vec::new();
         while from.u32()? != 0 {
             if programs.len() == PROGRAMS_MAX {
@@ -55,7 +45,7 @@ impl Xdr for DumpRsp {
             }
             programs.push(ProgramEntry::decode(from)?);
         }
-        Ok(DumpRsp { gfs_id, op_ret, op_errno, programs })
+        Ok(programs)
     }
 }
 

@@ -109,13 +109,11 @@ impl RpcMessage {
                     return Ok(RpcMessage::ForeignCall { xid });
                 }
                 let call = decode_call(xid, &mut from)?;
-                let body = record.slice(from.position()..);
-                Ok(RpcMessage::Call(call, body))
+                Ok(RpcMessage::Call(call, record.slice(from.position()..)))
             }
             REPLY => {
                 let outcome = decode_outcome(&mut from)?;
-                let body = record.slice(from.position()..);
-                Ok(RpcMessage::Reply(Reply { xid, outcome }, body))
+                Ok(RpcMessage::Reply(Reply { xid, outcome }, record.slice(from.position()..)))
             }
             found => Err(XdrError::Unknown { what: "message type", found }),
         }
@@ -167,16 +165,13 @@ impl Call {
     /// The record of this call with `arguments`, ready to be marked and sent.
     pub fn record(&self, arguments: &[u8]) -> Vec<u8> {
         let mut out = Writer::default();
-        for word in
-            [self.xid, CALL, RPC_VERSION, self.program.number, self.program.version, self.procedure]
-        {
+        let ProgramId { number, version } = self.program;
+        for word in [self.xid, CALL, RPC_VERSION, number, version, self.procedure] {
             out.u32(word);
         }
         self.credential.encode(&mut out);
         self.verifier.encode(&mut out);
-        let mut record = out.into_bytes();
-        record.extend_from_slice(arguments);
-        record
+        out.followed_by(arguments)
     }
 }
 
@@ -189,9 +184,7 @@ impl Reply {
         out.u32(self.xid);
         out.u32(REPLY);
         encode_outcome(self.outcome, &mut out);
-        let mut record = out.into_bytes();
-        record.extend_from_slice(results);
-        record
+        out.followed_by(results)
     }
 }
 

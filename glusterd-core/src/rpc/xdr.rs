@@ -75,11 +75,6 @@ impl<'a> Reader<'a> {
         Ok(u32::from_be_bytes(word.try_into().expect("took four bytes")))
     }
 
-    pub fn u64(&mut self) -> Result<u64, XdrError> {
-        let word = self.take(8)?;
-        Ok(u64::from_be_bytes(word.try_into().expect("took eight bytes")))
-    }
-
     /// A counted blob of at most `limit` bytes, without its padding.
     pub fn opaque(&mut self, limit: usize) -> Result<&'a [u8], XdrError> {
         let len = self.u32()? as usize;
@@ -103,11 +98,13 @@ impl Writer {
         self.bytes
     }
 
-    pub fn u32(&mut self, value: u32) {
-        self.bytes.extend_from_slice(&value.to_be_bytes());
+    /// The message with a body that is encoded already.
+    pub fn followed_by(mut self, body: &[u8]) -> Vec<u8> {
+        self.bytes.extend_from_slice(body);
+        self.bytes
     }
 
-    pub fn u64(&mut self, value: u64) {
+    pub fn u32(&mut self, value: u32) {
         self.bytes.extend_from_slice(&value.to_be_bytes());
     }
 
@@ -146,11 +143,11 @@ impl Xdr for i32 {
 
 impl Xdr for u64 {
     fn encode(&self, out: &mut Writer) {
-        out.u64(*self);
+        out.bytes.extend_from_slice(&self.to_be_bytes());
     }
 
     fn decode(from: &mut Reader<'_>) -> Result<u64, XdrError> {
-        from.u64()
+        Ok(u64::from_be_bytes(from.take(8)?.try_into().expect("took eight bytes")))
     }
 }
 
