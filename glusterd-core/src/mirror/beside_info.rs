@@ -61,7 +61,7 @@ pub(super) fn digest(text: &str) -> u64 {
 
 /// Without the order and the version, which say nothing.
 pub(super) fn quota_text(volume: &Volume) -> String {
-    let is_on = volume.options.flag("features.quota") == Some(true);
+    let is_on = volume.options.is_on("features.quota");
     let limits = volume.quota.limits.iter().filter(|_| is_on);
     let lines: BTreeSet<String> =
         limits.map(|limit| format!("limit={} {:?}\n", limit.gfid, limit.kind)).collect();

@@ -105,8 +105,11 @@ pub(super) fn sweep(dir: &Path, keep: &Names, ours: impl Fn(&str) -> bool) -> io
     Ok(any)
 }
 
-/// Moves a folder to `grave` and removes it there.
+/// Moves a folder to `grave` and removes it there. Gone already is fine.
 pub(super) fn bury(dir: &Path, grave: &Path) -> io::Result<()> {
+    if fs::symlink_metadata(dir).is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
+        return Ok(());
+    }
     make(grave.parent().unwrap_or(grave))?;
     if fs::symlink_metadata(grave).is_ok() {
         fs::remove_dir_all(grave)?;
@@ -129,6 +132,11 @@ pub(super) fn clear(trash: &Path) -> io::Result<()> {
 /// Also for one that is not text, or too long.
 pub(super) fn read(path: &Path) -> io::Result<String> {
     String::from_utf8(read_bytes(path)?).map_err(io::Error::other)
+}
+
+/// As [`read`], with an error that names the file.
+pub(super) fn read_named(path: &Path) -> Result<String, String> {
+    read(path).map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// # Errors

@@ -7,7 +7,6 @@ use crate::model::{NodeId, Volume, VolumeName};
 use crate::store::View;
 use std::collections::BTreeSet;
 use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt;
 
 const NOTE: &str = "coordination/mirror.info";
@@ -34,9 +33,7 @@ impl Mirror {
     }
 
     pub(super) fn write_note(&self, note: &Note, report: &mut Report) {
-        let path = self.work.join(NOTE);
-        let done = self.put(&path, &note.text());
-        report.note(&path, done);
+        self.put(&self.work.join(NOTE), &note.text(), report);
     }
 
     /// Notes which volumes go on as they were known, against the service's word.
@@ -123,16 +120,11 @@ impl Mirror {
         let id = info.lines().find_map(|line| line.strip_prefix("volume-id="));
         let trash = self.work.join(TRASH);
         let grave = trash.join(format!("{}.deleted", id.unwrap_or(name.as_str())));
-        let done = match fs::symlink_metadata(&dir) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            _ => disk::bury(&dir, &grave),
-        };
-        let gone = report.note(&dir, done).is_some();
+        let gone = report.note(&dir, disk::bury(&dir, &grave)).is_some();
         if gone {
             report.volumes.insert(name.clone());
         }
-        let done = disk::clear(&trash);
-        report.note(&trash, done);
+        report.note(&trash, disk::clear(&trash));
         gone
     }
 }

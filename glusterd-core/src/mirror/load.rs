@@ -7,12 +7,12 @@ use super::parse;
 use super::quota;
 use super::tree::{Damage, Mirror, Report};
 use crate::model::{
-    FileState, NodeId, Peer, PeerState, SnapshotName, Volume, VolumeId, VolumeName,
+    FileState, Global, NodeId, Peer, PeerState, SnapshotName, Volume, VolumeId, VolumeName,
 };
 use crate::store::View;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 /// What the tree could still say.
@@ -70,18 +70,14 @@ impl Mirror {
         let mut report = Report::default();
         let mut found = Found { trash: self.trash_time(), ..Found::default() };
         let (note, mut beside) = (self.read_note(), BTreeMap::new());
-        let mut op_version = self.release.op_version_max();
-        self.read("glusterd.info", &mut report, |text| {
-            op_version = parse::glusterd_info(text)?.1;
-            Ok(())
-        });
-        let mut global = crate::model::Global { op_version, ..Default::default() };
-        self.read("options", &mut report, |text| {
-            global = parse::options(text, op_version)?;
+        let info = self.read("glusterd.info", &mut report, parse::glusterd_info);
+        let op_version = info.map_or(self.release.op_version_max(), |(_, op_version)| op_version);
+        let global = self.read("options", &mut report, |text| {
+            let global = parse::options(text, op_version)?;
             found.options = Some(state_of_options(global.version, text));
-            Ok(())
+            Ok(global)
         });
-        view.global = Arc::new(global);
+        view.global = Arc::new(global.unwrap_or(Global { op_version, ..Global::default() }));
         let own =
             Peer { id: me, hostnames: vec!["localhost".into()], state: PeerState::Befriended };
         Arc::make_mut(&mut view.peers).insert(me, own);
@@ -91,11 +87,7 @@ impl Mirror {
             let is_name =
                 |id: &NodeId| !id.0.is_nil() && name.eq_ignore_ascii_case(&id.to_string());
             let Some(id) = NodeId::parse(&name).filter(is_name) else { continue };
-            let mut peer = None;
-            self.read(&format!("peers/{name}"), &mut report, |text| {
-                peer = Some(parse::peer(text)?);
-                Ok(())
-            });
+            let peer = self.read(&format!("peers/{name}"), &mut report, parse::peer);
             // One that a power cut has emptied is no peer that was detached.
             found.peers.insert(peer.as_ref().map_or(id, |peer| peer.id));
             Arc::make_mut(&mut view.peers).extend(peer.map(|peer| (peer.id, peer)));
@@ -131,29 +123,27 @@ impl Mirror {
         Loaded { view, damage, changes, states, beside, lost, without_note, is_note_lost, has_note }
     }
 
-    fn read(
+    /// `None`: the file is missing, or damaged and reported.
+    fn read<T>(
         &self,
         name: &str,
         report: &mut Report,
-        take: impl FnOnce(&str) -> Result<(), parse::ParseError>,
-    ) {
+        take: impl FnOnce(&str) -> Result<T, parse::ParseError>,
+    ) -> Option<T> {
         let path = self.work.join(name);
-        let done = match disk::read(&path) {
-            Ok(text) => take(&text).map_err(|error| error.to_string()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(error.to_string()),
-        };
-        report.note(&path, done);
+        match disk::read(&path) {
+            Ok(text) => report.note(&path, take(&text)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            Err(error) => report.note(&path, Err(error)),
+        }
     }
 }
 
 pub(super) fn load_volume(dir: &Path, name: &VolumeName) -> Result<(Volume, FileState), String> {
-    let read =
-        |path: PathBuf| disk::read(&path).map_err(|error| format!("{}: {error}", path.display()));
-    let info = read(dir.join("info"))?;
+    let info = disk::read_named(&dir.join("info"))?;
     let mut bricks = BTreeMap::new();
     for file in disk::names(&dir.join("bricks")) {
-        let text = read(dir.join("bricks").join(&file))?;
+        let text = disk::read_named(&dir.join("bricks").join(&file))?;
         bricks.insert(file, text);
     }
     let state = disk::read(&dir.join("node_state.info")).ok();

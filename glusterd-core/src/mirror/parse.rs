@@ -9,8 +9,8 @@ use super::replication::{SESSIONS_MAX, session};
 use super::text::{OP_REBALANCE, OP_REMOVE_BRICK, SNAPSHOT_KEYS, logical_volume};
 use crate::model::{
     Brick, BrickMount, Credentials, DefragStatus, Global, Kind, Layout, NodeId, OP_VERSION_MAX,
-    OP_VERSION_MIN, OptionList, Peer, PeerState, QuotaList, SnapshotName, SnapshotOf, Status, Task,
-    TaskKind, ThinArbiter, Transport, Volume, VolumeId, VolumeName, VolumeSnapshot,
+    OP_VERSION_MIN, OptionList, Peer, PeerState, SnapshotName, SnapshotOf, Status, Task, TaskKind,
+    ThinArbiter, Transport, Volume, VolumeId, VolumeName, VolumeSnapshot,
 };
 use std::collections::{BTreeMap, HashMap};
 use std::str::FromStr;
@@ -79,10 +79,8 @@ impl<'a> Lines<'a> {
     }
 
     fn number_or<T: FromStr>(&mut self, key: &str, default: T) -> Result<T, ParseError> {
-        match self.take(key) {
-            None => Ok(default),
-            Some(value) => value.parse().map_err(|_| bad(key, value, "not a number in range")),
-        }
+        let Some(value) = self.take(key) else { return Ok(default) };
+        value.parse().map_err(|_| bad(key, value, "not a number in range"))
     }
 
     fn known<T>(
@@ -123,15 +121,10 @@ pub fn volume(
     let mut lines = Lines::of(info)?;
     let count: usize = lines.number("count")?;
     let layout = layout(&mut lines)?;
+    let id = lines.known("volume-id", VolumeId::parse)?;
     let mut volume = Volume {
-        name: name.clone(),
-        id: lines.known("volume-id", VolumeId::parse)?,
-        layout,
         status: lines.known("status", |text| code(text, Status::from_code))?,
         transport: lines.known("transport-type", |text| code(text, Transport::from_code))?,
-        bricks: Vec::new(),
-        thin_arbiter: None,
-        options: OptionList::default(),
         credentials: Credentials {
             username: lines.take("username").unwrap_or_default().to_owned(),
             password: lines.take("password").unwrap_or_default().to_owned(),
@@ -140,19 +133,14 @@ pub fn volume(
         op_version: lines.number_or("op-version", 1)?,
         client_op_version: lines.number_or("client-op-version", 1)?,
         quota_version: lines.version("quota-version")?.unwrap_or(0),
-        quota: QuotaList::default(),
         snap_max_hard_limit: lines.number_or("snap-max-hard-limit", 256)?,
         restored_from_snap: uuid_or_nil(&mut lines, "restored_from_snap")?,
-        snapshot: None,
-        start_epoch: 0,
         task: node_state.map(task).transpose()?.flatten(),
-        sessions: Vec::new(),
+        ..Volume::new(name.clone(), id, layout, Vec::new())
     };
-    for key in ["sub_count", "stripe_count", "tier-enabled", "parent_volname"] {
-        lines.take(key);
-    }
-    // These follow from the bricks.
-    for key in SNAPSHOT_KEYS {
+    // Those of snapshots follow from the bricks.
+    let ignored = ["sub_count", "stripe_count", "tier-enabled", "parent_volname"];
+    for key in ignored.into_iter().chain(SNAPSHOT_KEYS) {
         lines.take(key);
     }
     let file = |file: &str| bricks.get(file).ok_or_else(|| ParseError::NoBrick(file.to_owned()));
@@ -188,10 +176,8 @@ fn layout(lines: &mut Lines<'_>) -> Result<Layout, ParseError> {
 }
 
 fn uuid_or_nil(lines: &mut Lines<'_>, key: &str) -> Result<Uuid, ParseError> {
-    match lines.take(key) {
-        None => Ok(Uuid::nil()),
-        Some(text) => Uuid::try_parse(text).map_err(|_| bad(key, text, "not a uuid")),
-    }
+    let Some(text) = lines.take(key) else { return Ok(Uuid::nil()) };
+    Uuid::try_parse(text).map_err(|_| bad(key, text, "not a uuid"))
 }
 
 /// One of `bricks/*`.

@@ -12,7 +12,6 @@ use crate::model::{SnapshotName, Volume, VolumeName, VolumeSnapshot};
 use crate::store::View;
 use std::collections::BTreeSet;
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -84,8 +83,7 @@ impl Mirror {
         report: &mut Report,
     ) {
         let dir = self.snapshot_folder(&snapshot.name);
-        let done = self.put(&dir.join("info"), &text::snapshot(snapshot));
-        report.note(&dir.join("info"), done);
+        self.put(&dir.join("info"), &text::snapshot(snapshot), report);
         // Nobody has to hear of new volfiles: whoever uses them comes with the bricks.
         let mut own = Report::default();
         self.volume(view, &snapshot.volume, observed, &mut own);
@@ -101,24 +99,18 @@ impl Mirror {
     fn discard_snapshot(&self, name: &SnapshotName, report: &mut Report) -> bool {
         let dir = self.snapshot_folder(name);
         let grave = self.work.join("trash").join(format!("snap-{name}.deleted"));
-        let done = match fs::symlink_metadata(&dir) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            _ => disk::bury(&dir, &grave),
-        };
-        report.note(&dir, done).is_some()
+        report.note(&dir, disk::bury(&dir, &grave)).is_some()
     }
 }
 
 fn load_snapshot(dir: &Path, name: &SnapshotName) -> Result<Option<VolumeSnapshot>, String> {
-    let read =
-        |path: PathBuf| disk::read(&path).map_err(|error| format!("{}: {error}", path.display()));
-    let info = read(dir.join("info"))?;
+    let info = disk::read_named(&dir.join("info"))?;
     let folders = disk::names(dir).into_iter().filter(|name| dir.join(name).is_dir());
     let volume = folders.filter_map(|name| VolumeName::parse(&name)).next();
     let volume = volume.ok_or("it has no volume")?;
     let folder = dir.join(volume.as_str());
     let (files, _) = load_volume(&folder, &volume)?;
-    let snapshot = parse::snapshot(name, &info, files, &read(folder.join("info"))?);
+    let snapshot = parse::snapshot(name, &info, files, &disk::read_named(&folder.join("info"))?);
     snapshot.map_err(|error| error.to_string())
 }
 

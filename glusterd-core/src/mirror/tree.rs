@@ -63,13 +63,10 @@ impl Report {
         path: &Path,
         done: Result<T, impl std::fmt::Display>,
     ) -> Option<T> {
-        match done {
-            Ok(value) => Some(value),
-            Err(error) => {
-                self.damage.push(Damage { path: path.to_owned(), reason: error.to_string() });
-                None
-            }
+        if let Err(error) = &done {
+            self.damage.push(Damage { path: path.to_owned(), reason: error.to_string() });
         }
+        done.ok()
     }
 }
 
@@ -208,22 +205,16 @@ impl Mirror {
     }
 
     /// Writes a file that a start depends on.
-    pub(super) fn put(&self, path: &Path, text: &str) -> io::Result<bool> {
-        let changed = disk::put(path, text)?;
-        if changed {
+    pub(super) fn put(&self, path: &Path, text: &str, report: &mut Report) {
+        if report.note(path, disk::put(path, text)) == Some(true) {
             self.unsynced.lock().insert(path.to_owned());
         }
-        Ok(changed)
     }
 
     fn pool_files(&self, written: Option<&View>, view: &View, report: &mut Report) {
         let written = written.filter(|old| old.me == view.me);
         self.identity(written, view, report);
-        let mut put = |name: &str, text: String| {
-            let path = self.work.join(name);
-            let done = self.put(&path, &text);
-            report.note(&path, done);
-        };
+        let mut put = |name: &str, text: String| self.put(&self.work.join(name), &text, report);
         if written.is_none_or(|old| old.global != view.global) {
             put("glusterd.upgrade", text::glusterd_upgrade(view.release));
             put("options", text::options(&view.global));
@@ -264,19 +255,13 @@ impl Mirror {
         let dir = self.files_of(volume);
         let info = text::info_of(&known(view.release, volume), view.op_version(), view.release);
         let cksum = text::cksum(&info, view.op_version());
-        for (name, text) in [("info", info), ("cksum", cksum)] {
-            let done = self.put(&dir.join(name), &text);
-            report.note(&dir.join(name), done);
-        }
+        self.put(&dir.join("info"), &info, report);
+        self.put(&dir.join("cksum"), &cksum, report);
         let done = disk::sweep(&dir.join("bricks"), &brick_files(volume), |_| true);
         report.note(&dir.join("bricks"), done);
         self.marker(volume, report);
         self.quota(view, volume, report);
-        match volgen::files(volume, &self.facts(view)) {
-            Ok(files) => self.volfiles(volume, &files, report),
-            // The old ones stay: they describe a graph that worked.
-            Err(error) => drop(report.note::<()>(&dir, Err(error))),
-        }
+        self.volfiles(view, volume, report);
     }
 
     /// Bricks' files before `info`, which names them.
@@ -288,10 +273,7 @@ impl Mirror {
         report: &mut Report,
     ) {
         let dir = self.files_of(volume);
-        let mut put = |name: String, text: String| {
-            let done = self.put(&dir.join(&name), &text);
-            report.note(&dir.join(&name), done);
-        };
+        let mut put = |name: String, text: String| self.put(&dir.join(name), &text, report);
         for brick in &volume.bricks {
             let port = observed.brick_ports.get(&brick.reference()).copied().unwrap_or(0);
             let name = format!("bricks/{}", text::file_of(&brick.host, &brick.path));
@@ -310,7 +292,7 @@ impl Mirror {
     /// An empty file whose time tells geo-replication when it was set up: made once, kept as it is.
     fn marker(&self, volume: &Volume, report: &mut Report) {
         let path = self.files_of(volume).join("marker.tstamp");
-        let wanted = volume.options.flag("geo-replication.indexing") == Some(true);
+        let wanted = volume.options.is_on("geo-replication.indexing");
         let done = match (wanted, path.exists()) {
             (true, false) => disk::put(&path, "").map(drop),
             (false, true) => fs::remove_file(&path),
@@ -322,7 +304,7 @@ impl Mirror {
     /// Quota's list while quota is on.
     fn quota(&self, view: &View, volume: &Volume, report: &mut Report) {
         let dir = self.files_of(volume);
-        let on = volume.options.flag("features.quota") == Some(true);
+        let on = volume.options.is_on("features.quota");
         let files = [
             (quota::CONF, quota::conf(&volume.quota)),
             (quota::CKSUM, quota::cksum(&volume.quota, view.op_version()).into_bytes()),

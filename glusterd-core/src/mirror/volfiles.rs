@@ -12,28 +12,22 @@ impl Mirror {
     pub fn regenerate(&self, view: &View) -> Report {
         let mut report = Report::default();
         for volume in view.volumes.values() {
-            match volgen::files(volume, &self.facts(view)) {
-                Ok(files) => self.volfiles(volume, &files, &mut report),
-                Err(error) => {
-                    report.note::<()>(&self.files_of(volume), Err(error));
-                }
-            }
+            self.volfiles(view, volume, &mut report);
         }
         self.services(view, &mut report);
         report
     }
 
-    pub(super) fn volfiles(
-        &self,
-        volume: &Volume,
-        files: &[(String, String)],
-        report: &mut Report,
-    ) {
+    pub(super) fn volfiles(&self, view: &View, volume: &Volume, report: &mut Report) {
         let dir = self.files_of(volume);
+        // Without new ones the old ones stay: they describe a graph that worked.
+        let Some(files) = report.note(&dir, volgen::files(volume, &self.facts(view))) else {
+            return;
+        };
         let mut changed = false;
         // As stock: written for a snapd that is to run, and left alone while the volume is stopped.
         let snapd = volgen::file_name(volume, volgen::Spec::Snapd);
-        for (name, text) in files {
+        for (name, text) in &files {
             if *name == snapd && !volume.is_started() {
                 continue;
             }
