@@ -6,8 +6,8 @@
 
 use crate::model::{Kind, Volume, daemon_port};
 use crate::ops::PlanContext;
-use crate::options::{Graphs, OptionMap, TranslatorNode, check_nodes, check_start};
-use crate::volgen::{Facts, Graph, Spec, VolgenError, Wire, graph, specs, trial};
+use crate::options::{Graphs, OptionMap, check_nodes, check_start};
+use crate::volgen::{Facts, Spec, VolgenError, Wire, graph, specs, trial};
 
 pub struct VolumeGraphs<'a> {
     facts: Facts<'a>,
@@ -45,13 +45,13 @@ impl<'a> VolumeGraphs<'a> {
 
     fn try_one(&self, volume: &Volume, more: &[(&str, &str)], spec: Spec) -> Result<(), String> {
         let graph = trial(volume, more, spec, &self.facts).map_err(shown)?;
-        check_nodes(self.map(), &nodes(&graph))
+        check_nodes(self.map(), graph.nodes())
     }
 }
 
 /// The untrusted client, and the self-heal daemon where there is one.
 fn clients(volume: &Volume) -> impl Iterator<Item = Spec> {
-    let wire = Wire::of(volume.transport).first().copied().unwrap_or(Wire::Tcp);
+    let wire = Wire::first_of(volume.transport);
     let healed = volume.layout.kind != Kind::Distribute;
     [Spec::Client { trusted: false, wire }].into_iter().chain(healed.then_some(Spec::Shd))
 }
@@ -74,8 +74,7 @@ impl Graphs for VolumeGraphs<'_> {
             let mut specs = std::iter::once(Spec::Brick(0)).chain(clients(volume));
             specs.try_for_each(|spec| {
                 let graph = graph(volume, spec, &self.facts).map_err(shown)?;
-                let nodes = nodes(&graph);
-                check_nodes(self.map(), &nodes).and_then(|()| check_start(&nodes))
+                check_nodes(self.map(), graph.nodes()).and_then(|()| check_start(graph.nodes()))
             })
         };
         // What is wrong already must not keep anybody from mending it step by step.
@@ -85,15 +84,4 @@ impl Graphs for VolumeGraphs<'_> {
 
 fn shown(error: VolgenError) -> String {
     if error.shown { error.reason } else { String::new() }
-}
-
-fn nodes(graph: &Graph) -> Vec<TranslatorNode<'_>> {
-    let nodes = graph.nodes().iter();
-    let judged = nodes.map(|node| TranslatorNode {
-        xlator: &node.kind,
-        name: &node.name,
-        options: &node.options,
-        children: &node.children,
-    });
-    judged.collect()
 }

@@ -61,14 +61,12 @@ fn apply_to_volume(
             EXPORTED => set_export(pool.global, target, value)?,
             _ => {}
         }
-        if opt.is_some_and(|opt| opt.scope == Scope::EveryVolume) && volumes.len() == 1 {
+        let is_for_all = opt.is_some_and(|opt| opt.scope == Scope::EveryVolume);
+        if is_for_all && volumes.len() == 1 {
             let others = pool.volumes.values().filter(|other| other.name != volume.name);
             volumes.extend(others.map(|other| Volume::clone(other)));
         }
-        let reached = match opt {
-            Some(opt) if opt.scope == Scope::EveryVolume => volumes.len(),
-            _ => 1,
-        };
+        let reached = if is_for_all { volumes.len() } else { 1 };
         for volume in &mut volumes[..reached] {
             volume.options.set(key, value.as_str());
         }

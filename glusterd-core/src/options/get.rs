@@ -9,7 +9,7 @@
 
 use super::map::OptionMap;
 use super::opt::{Opt, Scope};
-use super::own::{OWN, is_own};
+use super::own::{OWN, is_own_key};
 use super::pool_keys::{MAX_OP_VERSION, POOL_KEYS};
 use super::set::{Target, scope};
 use crate::model::{Global, Kind, Refusal, Volume};
@@ -58,7 +58,7 @@ pub fn one_of_volume(
         MAX_OP_VERSION => Some(map.release.op_version_max().to_string()),
         "cluster.op-version" => Some(global.op_version.to_string()),
         "config.memory-accounting" => {
-            let on = volume.options.flag(opt.key) == Some(true);
+            let on = volume.options.is_on(opt.key);
             Some(if on { "Enabled" } else { "Disabled" }.to_owned())
         }
         "config.transport" => Some(volume.transport.text().to_owned()),
@@ -91,7 +91,7 @@ pub fn one_of_pool(
     if opt.key != MAX_OP_VERSION {
         scope(Target::Pool, opt).map_err(Refusal::handler)?;
     }
-    if is_own(opt) {
+    if is_own_key(opt.key) {
         let default = format!("{} (DEFAULT)", opt.map_default.unwrap_or_default());
         let value = global.options.value(opt.key).map_or(default, str::to_owned);
         return Ok(Values::one(opt.key, Some(value)));

@@ -11,18 +11,25 @@ use super::map::OptionMap;
 use super::opt::{Range, Value};
 use super::value::check_value;
 use crate::model::OptionList;
+use std::borrow::Cow;
 use std::collections::HashSet;
 
-/// A node as far as its options can be wrong.
-#[derive(Clone, Copy, Debug)]
-pub struct TranslatorNode<'a> {
-    /// Type of the translator.
-    pub xlator: &'a str,
-    pub name: &'a str,
-    /// In the order they are printed.
-    pub options: &'a OptionList,
-    /// Places of its subvolumes among the nodes.
-    pub children: &'a [usize],
+/// One translator instance.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Node {
+    pub name: String,
+    /// Translator type, such as `cluster/distribute`.
+    pub kind: Cow<'static, str>,
+    /// As printed: newest key first.
+    pub options: OptionList,
+    /// Places of its subvolumes among the nodes of its graph, in child order.
+    pub children: Vec<usize>,
+}
+
+impl Node {
+    pub fn set(&mut self, key: impl Into<String>, value: impl Into<String>) {
+        self.options.set(key, value);
+    }
 }
 
 /// What the socket transport under a client or server says of its options. Stock asks the translator
@@ -44,12 +51,12 @@ const SOCKET: &[(&str, Value)] = &[
 ///
 /// # Errors
 /// The text for the user: of the first bad node, its last bad option, as stock has it.
-pub fn check_nodes(map: &OptionMap, nodes: &[TranslatorNode<'_>]) -> Result<(), String> {
-    let names: HashSet<&str> = nodes.iter().map(|node| node.name).collect();
+pub fn check_nodes(map: &OptionMap, nodes: &[Node]) -> Result<(), String> {
+    let names: HashSet<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
     let is_node = |name: &str| names.contains(name);
     for node in nodes {
         let judge = |(name, value)| {
-            let declared = declarations(map, node.xlator, name);
+            let declared = declarations(map, &node.kind, name);
             declared.filter_map(|kind| check_value(kind, name, value, &is_node).err()).next()
         };
         let mut judged = node.options.iter().filter_map(judge);
@@ -76,7 +83,9 @@ mod tests {
         let check = |xlator: &str, options: &[(&str, &str)], want: &str| {
             let pairs = options.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
             let options = OptionList::from_newest_first(pairs.collect());
-            let node = TranslatorNode { xlator, name: "v-node", options: &options, children: &[] };
+            let kind = xlator.to_owned().into();
+            let node =
+                Node { kind, name: "v-node".into(), options: options.clone(), children: vec![] };
             assert_eq!(
                 check_nodes(OptionMap::of(crate::model::Release::default()), &[node])
                     .err()

@@ -8,7 +8,8 @@
 
 /// A whole text as a C integer of any base, within i64. A negative zero is none, as in stock.
 pub fn integer(text: &str) -> Option<i64> {
-    whole(long(text, 0)?).filter(|n| *n != 0 || !negative(text))
+    let (value, tail) = long(text, 0)?;
+    (tail.is_empty() && (value != 0 || !negative(text))).then_some(value)
 }
 
 /// The same, cut to 32 bits as stock's `int` is.
@@ -110,10 +111,6 @@ fn blank(c: char) -> bool {
 
 fn negative(text: &str) -> bool {
     text.trim_start_matches(blank).starts_with('-')
-}
-
-fn whole((value, tail): (i64, &str)) -> Option<i64> {
-    tail.is_empty().then_some(value)
 }
 
 /// Drops the prefix of `base` 0 and says which base it meant.

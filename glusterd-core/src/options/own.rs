@@ -11,12 +11,7 @@ pub const MASTERS: &str = "cluster.coordination-masters";
 pub const OWN: &[Opt] =
     &[opt(MASTERS, "mgmt/glusterd").scope(Scope::Pool).map_default("chosen by the nodes")];
 
-/// Whether it is one of these.
-pub fn is_own(opt: &Opt) -> bool {
-    is_own_key(opt.key)
-}
-
-/// Whether stock's daemon drops the key.
+/// Whether it is one of these: stock's daemon drops the key.
 pub fn is_own_key(key: &str) -> bool {
     OWN.iter().any(|own| own.key == key)
 }

@@ -110,7 +110,7 @@ fn reset_volume(
 /// has it.
 fn set_defaults(volume: &mut Volume, op_version: u32, key: Option<&str>) {
     let asked = |name: &str| key.is_none_or(|key| key == name);
-    let quota = volume.options.flag("features.quota") == Some(true);
+    let quota = volume.options.is_on("features.quota");
     let tcp = volume.transport == Transport::Tcp;
     let young = volume.status == Status::Created && volume.layout.kind == Kind::Replicate;
     let rows = [

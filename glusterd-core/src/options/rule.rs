@@ -86,14 +86,7 @@ fn on_volume(
         Rule::DisperseOnly => disperse_only(volume, key),
         Rule::DisperseQuorum => disperse_quorum(volume, key, value),
         Rule::LockMigration => lock_migration(volume, value),
-        Rule::MandatoryLocking => {
-            unless(matches!(value, "off" | "file" | "forced" | "optimal"), || {
-                format!(
-                    "Invalid option value '{value}': Available options are 'off', 'file', \
-                     'forced' or 'optimal'"
-                )
-            })
-        }
+        Rule::MandatoryLocking => mandatory_locking(value),
         Rule::ParallelReaddir => {
             flag(key, value)?;
             unless(!volume.is_moving(), || {
@@ -101,15 +94,13 @@ fn on_volume(
             })
         }
         Rule::QuorumCount => quorum_count(volume, key, value),
-        Rule::QuotaOn => unless(volume.options.flag("features.quota") == Some(true), || {
+        Rule::QuotaOn => unless(volume.options.is_on("features.quota"), || {
             format!("Cannot set {key}. Enable quota first.")
         }),
         Rule::ReaddirCache => {
             unless(number::size(value).is_some(), String::new)?;
-            match client_op_version(rule, value) {
-                Some(needed) => clients_understand(context.facts, needed),
-                None => Ok(()),
-            }
+            let needed = client_op_version(rule, value);
+            needed.map_or(Ok(()), |needed| clients_understand(context.facts, needed))
         }
         Rule::RebalanceThrottle => {
             rebalance_throttle(context.map.release, context.facts.cores, key, value)
@@ -127,16 +118,7 @@ fn on_volume(
             )
         }),
         Rule::SnapshotDirectory => snapshot_directory(key, value),
-        Rule::SubvolsPerDirectory => {
-            let wanted = number::leading(value);
-            let there = layout.subvolumes(volume.bricks.len());
-            unless(usize::try_from(wanted).is_ok_and(|n| n <= there) || wanted < 0, || {
-                format!(
-                    "subvols-per-directory({wanted}) is greater than the number of \
-                     subvolumes({there})."
-                )
-            })
-        }
+        Rule::SubvolsPerDirectory => subvols_per_directory(volume, value),
         Rule::WormPeriod => unless(number::unsigned(value).is_some(), || {
             format!("{value} is not a valid uint64_t value. {key} expects a valid uint64_t value.")
         }),
@@ -156,7 +138,8 @@ pub fn clients_understand(facts: &NodeFacts, needed: u32) -> Result<(), String> 
     }
 }
 
-fn unless(fine: bool, text: impl FnOnce() -> String) -> Result<(), String> {
+/// Refuses with the text unless all is fine.
+pub(super) fn unless(fine: bool, text: impl FnOnce() -> String) -> Result<(), String> {
     if fine { Ok(()) } else { Err(text()) }
 }
 
@@ -222,7 +205,7 @@ fn volumes_per_thread(global: &Global, value: &str) -> Result<(), String> {
 }
 
 fn multiplexing(global: &Global) -> Result<(), String> {
-    unless(global.options.flag("cluster.brick-multiplex") == Some(true), || {
+    unless(global.options.is_on("cluster.brick-multiplex"), || {
         "Brick-multiplexing is not enabled. Please enable brick multiplexing before trying to set \
          this option."
             .to_owned()
@@ -265,6 +248,25 @@ fn lock_migration(volume: &Volume, value: &str) -> Result<(), String> {
     })?;
     unless(boolean(value).is_some(), || {
         "Invalid value for volume set command. Use on/off only.".to_owned()
+    })
+}
+
+fn mandatory_locking(value: &str) -> Result<(), String> {
+    unless(matches!(value, "off" | "file" | "forced" | "optimal"), || {
+        format!(
+            "Invalid option value '{value}': Available options are 'off', 'file', \
+             'forced' or 'optimal'"
+        )
+    })
+}
+
+fn subvols_per_directory(volume: &Volume, value: &str) -> Result<(), String> {
+    let wanted = number::leading(value);
+    let there = volume.layout.subvolumes(volume.bricks.len());
+    unless(usize::try_from(wanted).is_ok_and(|n| n <= there) || wanted < 0, || {
+        format!(
+            "subvols-per-directory({wanted}) is greater than the number of subvolumes({there})."
+        )
     })
 }
 

@@ -13,12 +13,13 @@ use super::lookup::suggestion;
 use super::map::OptionMap;
 use super::number;
 use super::opt::{Opt, Scope};
-use super::own::is_own;
+use super::own::is_own_key;
 use super::pool_keys::POOL_KEYS;
-use super::rule::{RuleContext, check_rule, client_op_version, clients_understand, ruled};
+use super::rule::{RuleContext, check_rule, client_op_version, clients_understand, ruled, unless};
 use super::value::check_value;
 use crate::model::{
-    Global, OP_VERSION_10, Refusal, SCHEDULE, SnapshotSchedule, Status, Volume, VolumeName, boolean,
+    Global, OP_VERSION_10, Refusal, SCHEDULE, SnapshotSchedule, Status, Transport, Volume,
+    VolumeName, boolean,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -201,9 +202,7 @@ fn stage_pair(
     }
     match (key, set.target) {
         ("cluster.enable-shared-storage", _) => shared_storage(pool, facts, value)?,
-        ("cluster.localtime-logging", _) if !matches!(value, "enable" | "disable") => {
-            return Err(enable_or_disable(value));
-        }
+        ("cluster.localtime-logging", _) => enable_or_disable(value)?,
         ("config.transport", _) if is_rdma(value) => facts.check_rdma()?,
         ("cluster.daemon-log-level", _) => daemon_log_level(value)?,
         ("features.trash-dir", Target::Volume(volume)) => trash_dir(volume, facts, value)?,
@@ -226,10 +225,9 @@ fn of_another_command(
     key: &str,
     value: &str,
 ) -> Result<(), String> {
-    let known = ["tcp", "rdma", "tcp,rdma", "rdma,tcp"];
     match key {
         "config.memory-accounting" => Ok(()),
-        "config.transport" if known.iter().any(|word| value.eq_ignore_ascii_case(word)) => Ok(()),
+        "config.transport" if Transport::parse(&value.to_ascii_lowercase()).is_some() => Ok(()),
         "config.transport" => Err(format!("transport-type {value} does not exist")),
         EXPORTED if value == "off" => match set.volume().is_some_and(wants_export) {
             true => ganesha_is_on(pool.global),
@@ -289,12 +287,11 @@ fn in_this_state(set: &Set<'_>, volume: &Volume, key: &str) -> Result<(), String
 /// A node that does not understand an op-version keeps the pool from rising to it.
 fn understood(facts: &NodeFacts, wanted: u32) -> Result<(), String> {
     let most = facts.op_version_max.max(OP_VERSION_10);
-    match wanted > most || wanted == 0 {
-        true => Err(format!(
+    unless((1..=most).contains(&wanted), || {
+        format!(
             "Required op_version ({wanted}) is not supported. Max supported op version is {most}"
-        )),
-        false => Ok(()),
-    }
+        )
+    })
 }
 
 fn cluster_version(
@@ -323,7 +320,7 @@ fn cluster_version(
 
 /// Whether the option belongs to what it is set, or reset, on.
 pub fn scope(target: Target<'_>, opt: &Opt) -> Result<(), String> {
-    let of_pool = is_own(opt) || POOL_KEYS.iter().any(|(key, _)| *key == opt.key);
+    let of_pool = is_own_key(opt.key) || POOL_KEYS.iter().any(|(key, _)| *key == opt.key);
     match target {
         _ if opt.key == "cluster.max-op-version" => Err("Not a valid option to set".into()),
         Target::Pool if !of_pool => Err("Not a valid option for all volumes".into()),
@@ -332,14 +329,14 @@ pub fn scope(target: Target<'_>, opt: &Opt) -> Result<(), String> {
     }
 }
 
-fn enable_or_disable(value: &str) -> String {
-    format!("Invalid option({value}). Valid options are 'enable' and 'disable'")
+fn enable_or_disable(value: &str) -> Result<(), String> {
+    unless(matches!(value, "enable" | "disable"), || {
+        format!("Invalid option({value}). Valid options are 'enable' and 'disable'")
+    })
 }
 
 fn shared_storage(pool: &PoolOptions<'_>, facts: &NodeFacts, value: &str) -> Result<(), String> {
-    if !matches!(value, "enable" | "disable") {
-        return Err(enable_or_disable(value));
-    }
+    enable_or_disable(value)?;
     if let Some(script) = &facts.shared_storage_hook_missing {
         return Err(format!(
             "The hook-script ({script}) required for this operation is not present. Please \
@@ -375,7 +372,7 @@ fn daemon_log_level(value: &str) -> Result<(), String> {
 }
 
 fn trash_dir(volume: &Volume, facts: &NodeFacts, value: &str) -> Result<(), String> {
-    if volume.options.flag("features.trash") != Some(true) {
+    if !volume.options.is_on("features.trash") {
         return Err(format!(
             "Trash translator is not enabled. Use volume set {} trash on",
             volume.name

@@ -5,12 +5,13 @@
 //!
 //! Facts: `init` of the translators, as the running programs answer (v10.3).
 
-use super::node::TranslatorNode;
+use super::node::Node;
 use super::number;
+use super::rule::unless;
 use crate::model::is_volfile_word;
 
 /// Looks at one node of a graph, whose nodes are given too.
-type NodeCheck = fn(&TranslatorNode<'_>, &[TranslatorNode<'_>]) -> Result<(), String>;
+type NodeCheck = fn(&Node, &[Node]) -> Result<(), String>;
 
 const CHECKS: &[(&str, NodeCheck)] = &[
     ("cluster/replicate", read_index),
@@ -24,16 +25,16 @@ const CHECKS: &[(&str, NodeCheck)] = &[
 ///
 /// # Errors
 /// The text of the first one that would not.
-pub fn check_start(nodes: &[TranslatorNode<'_>]) -> Result<(), String> {
+pub fn check_start(nodes: &[Node]) -> Result<(), String> {
     nodes.iter().try_for_each(|node| {
         readable(node)?;
-        let mut checks = CHECKS.iter().filter(|(xlator, _)| *xlator == node.xlator);
+        let mut checks = CHECKS.iter().filter(|(xlator, _)| *xlator == node.kind);
         checks.try_for_each(|(_, check)| check(node, nodes))
     })
 }
 
 /// A value that is not one word makes the volfile unreadable, for whoever starts next.
-fn readable(node: &TranslatorNode<'_>) -> Result<(), String> {
+fn readable(node: &Node) -> Result<(), String> {
     match node.options.iter().find(|(_, value)| !is_volfile_word(value)) {
         Some((key, value)) => {
             Err(format!("option {key}: volume files cannot hold the value '{value}'"))
@@ -42,11 +43,11 @@ fn readable(node: &TranslatorNode<'_>) -> Result<(), String> {
     }
 }
 
-fn size(node: &TranslatorNode<'_>, option: &str, default: u64) -> u64 {
+fn size(node: &Node, option: &str, default: u64) -> u64 {
     node.options.value(option).and_then(number::size).unwrap_or(default)
 }
 
-fn read_index(node: &TranslatorNode<'_>, _: &[TranslatorNode<'_>]) -> Result<(), String> {
+fn read_index(node: &Node, _: &[Node]) -> Result<(), String> {
     let index = node.options.value("read-subvolume-index").and_then(number::integer);
     match index {
         Some(index) if index >= node.children.len() as i64 => {
@@ -57,50 +58,39 @@ fn read_index(node: &TranslatorNode<'_>, _: &[TranslatorNode<'_>]) -> Result<(),
 }
 
 /// `PATTERN:SUBVOLUME,SUBVOLUME;PATTERN:…`
-fn switch_pattern(node: &TranslatorNode<'_>, nodes: &[TranslatorNode<'_>]) -> Result<(), String> {
+fn switch_pattern(node: &Node, nodes: &[Node]) -> Result<(), String> {
     let Some(value) = node.options.value("pattern.switch.case") else { return Ok(()) };
     let is_child = |name: &str| node.children.iter().any(|at| nodes[*at].name == name);
     let fits = |case: &str| {
         let names = case.split_once(':').map(|(_, names)| names).filter(|names| !names.is_empty());
         names.is_some_and(|names| names.split(',').all(is_child))
     };
-    match value.split(';').filter(|case| !case.is_empty()).all(fits) {
-        true => Ok(()),
-        false => Err(format!(
-            "option pattern.switch.case {value}: expected PATTERN:SUBVOLUME[,SUBVOLUME][;...]"
-        )),
-    }
+    unless(value.split(';').filter(|case| !case.is_empty()).all(fits), || {
+        format!("option pattern.switch.case {value}: expected PATTERN:SUBVOLUME[,SUBVOLUME][;...]")
+    })
 }
 
-fn file_sizes(node: &TranslatorNode<'_>, _: &[TranslatorNode<'_>]) -> Result<(), String> {
+fn file_sizes(node: &Node, _: &[Node]) -> Result<(), String> {
     let (min, max) = (size(node, "min-file-size", 0), size(node, "max-file-size", 0));
-    match max > 0 && min > max {
-        true => {
-            Err(format!("minimum size ({min}) of a file is greater than the maximum size ({max})"))
-        }
-        false => Ok(()),
-    }
+    unless(max == 0 || min <= max, || {
+        format!("minimum size ({min}) of a file is greater than the maximum size ({max})")
+    })
 }
 
-fn cache_timeout(node: &TranslatorNode<'_>, _: &[TranslatorNode<'_>]) -> Result<(), String> {
+fn cache_timeout(node: &Node, _: &[Node]) -> Result<(), String> {
     let timeout = node.options.value("cache-timeout").and_then(number::integer);
-    match timeout.filter(|seconds| *seconds < 0) {
-        Some(seconds) => Err(format!(
-            "'{seconds}' in 'option cache-timeout {seconds}' is smaller than minimum value '0'"
-        )),
-        None => Ok(()),
-    }
+    let seconds = timeout.unwrap_or(0);
+    unless(seconds >= 0, || {
+        format!("'{seconds}' in 'option cache-timeout {seconds}' is smaller than minimum value '0'")
+    })
 }
 
-fn aggregate_size(node: &TranslatorNode<'_>, _: &[TranslatorNode<'_>]) -> Result<(), String> {
-    let (aggregate, window) =
-        (size(node, "aggregate-size", 128 << 10), size(node, "cache-size", 1 << 20));
-    match aggregate > window {
-        true => {
-            Err(format!("aggregate-size({aggregate}) cannot be more than window-size({window})"))
-        }
-        false => Ok(()),
-    }
+fn aggregate_size(node: &Node, _: &[Node]) -> Result<(), String> {
+    let aggregate = size(node, "aggregate-size", 128 << 10);
+    let window = size(node, "cache-size", 1 << 20);
+    unless(aggregate <= window, || {
+        format!("aggregate-size({aggregate}) cannot be more than window-size({window})")
+    })
 }
 
 #[cfg(test)]
@@ -110,15 +100,17 @@ mod tests {
 
     fn check(xlator: &str, options: &[(&str, &str)], want: &str) {
         let none = OptionList::default();
-        let child = |name| TranslatorNode {
-            xlator: "protocol/client",
-            name,
-            options: &none,
-            children: &[],
+        let child = |name: &str| Node {
+            kind: "protocol/client".into(),
+            name: name.into(),
+            options: none.clone(),
+            children: vec![],
         };
         let pairs = options.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
         let options = OptionList::from_newest_first(pairs.collect());
-        let top = TranslatorNode { xlator, name: "v-top", options: &options, children: &[0, 1] };
+        let kind = xlator.to_owned().into();
+        let top =
+            Node { kind, name: "v-top".into(), options: options.clone(), children: vec![0, 1] };
         let answer = check_start(&[child("v-client-0"), child("v-client-1"), top]);
         assert_eq!(answer.err().unwrap_or_default(), want, "{options:?}");
     }

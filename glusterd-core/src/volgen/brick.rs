@@ -8,10 +8,11 @@
 
 use super::VolgenError;
 use super::debug;
-use super::engine::{Build, plain, server_specials, set_ssl};
-use super::graph::{Graph, Node};
+use super::engine::{Build, plain, server_specials, set_login, set_ssl};
+use super::graph::Graph;
 use super::spec::SHARED_STORAGE;
 use crate::model::{Brick, Kind};
+use crate::options::Node;
 
 /// One brick's graph under construction.
 struct Ctx<'a> {
@@ -166,10 +167,7 @@ fn server(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     if let Some(family) = volume.options.value("transport.address-family") {
         node.set("transport.address-family", family);
     }
-    let user = &volume.credentials.username;
-    node.set(format!("auth.login.{path}.allow"), &**user);
-    node.set(format!("auth.login.{user}.password"), &*volume.credentials.password);
-    node.set("auth-path", &**path);
+    set_login(node, volume, path);
     if volume.name.as_str() == SHARED_STORAGE {
         node.set("strict-auth-accept", "true");
     }
@@ -224,7 +222,7 @@ fn marker(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
 }
 
 fn read_only(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
-    let on = |key| ctx.build.options.flag(key) == Some(true);
+    let on = |key| ctx.build.options.is_on(key);
     if on("features.read-only") && (on("features.worm") || on("features.worm-file-level")) {
         return Err(VolgenError::new("read-only and worm cannot be set together"));
     }

@@ -7,7 +7,7 @@
 use super::VolgenError;
 use super::cluster::{client, distribute};
 use super::debug;
-use super::engine::{Build, bytes, client_logs, plain};
+use super::engine::{Build, bytes, client_logs, plain, switch};
 use super::graph::Graph;
 use crate::model::{Kind, boolean};
 
@@ -76,15 +76,13 @@ fn features(graph: &mut Graph, build: &Build<'_>, variant: Variant) -> Result<()
 /// With root-squash, reads must wait for the open that checks the squashed user's rights.
 fn rewrite_root_squash(build: &mut Build<'_>) -> Result<(), VolgenError> {
     let stored = &build.volume.options;
-    if build.options.contains("performance.read-after-open")
-        && stored.flag("server.root-squash") == Some(true)
-    {
+    if build.options.contains("performance.read-after-open") && stored.is_on("server.root-squash") {
         return Err(VolgenError::new(
             "root-squash is enabled. Please turn it off to change read-after-open option",
         ));
     }
     let Some(squash) = build.flag("server.root-squash")? else { return Ok(()) };
-    let already = stored.flag("performance.read-after-open") == Some(true);
+    let already = stored.is_on("performance.read-after-open");
     if squash != already {
         build.options.set("performance.read-after-open", "yes");
     }
@@ -93,17 +91,12 @@ fn rewrite_root_squash(build: &mut Build<'_>) -> Result<(), VolgenError> {
 
 /// Clients send groups unless the bricks look them up; before release 11 a user's own value never shows.
 fn rewrite_send_gids(build: &mut Build<'_>) {
-    let managed = match build.options.value("server.manage-gids") {
-        None => false,
-        Some(text) => match boolean(text) {
-            Some(managed) => managed,
-            None => return,
-        },
-    };
-    match managed {
-        true => build.options.set("client.send-gids", "false"),
-        false if build.facts.release.sends_groups_as_set() => {}
-        false => build.options.set("client.send-gids", "true"),
+    match build.options.value("server.manage-gids").map_or(Some(false), boolean) {
+        Some(true) => build.options.set("client.send-gids", "false"),
+        Some(false) if !build.facts.release.sends_groups_as_set() => {
+            build.options.set("client.send-gids", "true");
+        }
+        _ => {}
     }
 }
 
@@ -149,9 +142,7 @@ fn performance(graph: &mut Graph, build: &Build<'_>, variant: Variant) -> Result
         {
             continue;
         }
-        let wanted = boolean(value).ok_or_else(|| {
-            VolgenError::new(format!("option {} {value}: not a boolean value", opt.key))
-        })?;
+        let wanted = switch(opt.key, value)?;
         let left_out = match opt.key {
             "performance.open-behind" => opt.op_version > volume.client_op_version,
             "performance.client-io-threads" => {

@@ -8,7 +8,7 @@
 use super::VolgenError;
 use super::engine::{Build, set_ssl};
 use super::graph::Graph;
-use crate::model::{DAEMON_PORT, Kind, boolean};
+use crate::model::{DAEMON_PORT, Kind};
 
 /// Adds a `protocol/client` node; `host` is missing where glusterd's portmapper is not asked.
 pub(super) fn client(
@@ -37,7 +37,7 @@ pub(super) fn client(
         node.set("username", &*build.volume.credentials.username);
         node.set("password", &*build.volume.credentials.password);
     }
-    if build.options.value("client.ssl").and_then(boolean) == Some(true) {
+    if build.options.is_on("client.ssl") {
         node.set("transport.socket.ssl-enabled", "true");
     }
     set_ssl(node, build);
@@ -88,16 +88,13 @@ pub(super) fn subvolumes(
     groups: Vec<Vec<usize>>,
 ) -> Vec<usize> {
     let volume = build.volume;
-    if volume.layout.leaf() == 1 {
+    let Some(part) = volume.layout.kind.translator().filter(|_| volume.layout.leaf() > 1) else {
         return groups.into_iter().flatten().collect();
-    }
-    let (kind, part) = match volume.layout.kind {
-        Kind::Disperse => ("cluster/disperse", "disperse"),
-        _ => ("cluster/replicate", "replicate"),
     };
     let mut made = Vec::new();
     for (subvolume, group) in groups.into_iter().enumerate() {
-        let at = graph.add_over(kind, build.name(&format!("{part}-{subvolume}")), group);
+        let name = build.name(&format!("{part}-{subvolume}"));
+        let at = graph.add_over(format!("cluster/{part}"), name, group);
         match volume.layout.kind {
             Kind::Disperse => {
                 graph.node(at).set("redundancy", volume.layout.redundancy.to_string())

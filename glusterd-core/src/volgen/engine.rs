@@ -6,10 +6,11 @@
 //! Facts: reference rows of glusterd-volgen.c:509-620 (plain pass), 1221-1580 (special passes),
 //! 4100-4190 (log passes of client-side graphs) (v10.3).
 
-use super::graph::{Graph, Node};
+use super::graph::Graph;
+use super::spec::Wire;
 use super::{Facts, VolgenError};
-use crate::model::{OptionList, Volume, boolean};
-use crate::options::{Opt, OptionMap};
+use crate::model::{Credentials, OptionList, Volume, boolean};
+use crate::options::{Node, Opt, OptionMap};
 
 /// One graph under construction: the volume as stored, and the options that hold in this graph.
 pub(super) struct Build<'a> {
@@ -26,19 +27,9 @@ pub(super) struct Build<'a> {
 
 impl<'a> Build<'a> {
     pub fn new(volume: &'a Volume, facts: &'a Facts<'a>) -> Build<'a> {
-        let transport = match volume.transport {
-            crate::model::Transport::Rdma => "rdma",
-            _ => "tcp",
-        };
+        let transport = Wire::first_of(volume.transport).text();
         let map = OptionMap::of(facts.release);
         Build { volume, facts, map, options: volume.options.clone(), trusted: true, transport }
-    }
-
-    pub fn with(mut self, changes: &[(&str, &str)]) -> Build<'a> {
-        for (key, value) in changes {
-            self.options.set(*key, *value);
-        }
-        self
     }
 
     pub fn name(&self, part: &str) -> String {
@@ -47,10 +38,7 @@ impl<'a> Build<'a> {
 
     /// A boolean that decides what is built. `None`: not set.
     pub fn flag(&self, key: &str) -> Result<Option<bool>, VolgenError> {
-        match self.options.value(key) {
-            None => Ok(None),
-            Some(text) => boolean(text).map(Some).ok_or_else(|| bad_boolean(key, text)),
-        }
+        self.options.value(key).map(|text| switch(key, text)).transpose()
     }
 
     pub fn on(&self, key: &str) -> Result<bool, VolgenError> {
@@ -74,15 +62,14 @@ impl<'a> Build<'a> {
     }
 
     pub fn stored_on(&self, key: &str) -> Result<bool, VolgenError> {
-        match self.stored(key) {
-            None => Ok(false),
-            Some(text) => boolean(text).ok_or_else(|| bad_boolean(key, text)),
-        }
+        self.stored(key).map_or(Ok(false), |text| switch(key, text))
     }
 }
 
-fn bad_boolean(key: &str, text: &str) -> VolgenError {
-    VolgenError::new(format!("option {key} {text}: not a boolean value"))
+/// The value of an option that decides what is built.
+pub(super) fn switch(key: &str, text: &str) -> Result<bool, VolgenError> {
+    boolean(text)
+        .ok_or_else(|| VolgenError::new(format!("option {key} {text}: not a boolean value")))
 }
 
 /// Every plain row, on every node of its translator's type.
@@ -196,6 +183,14 @@ pub(super) fn set_ssl(node: &mut Node, build: &Build<'_>) {
             node.set(format!("transport.socket.{option}"), value);
         }
     }
+}
+
+/// Lets clients with the volume's credentials attach to a server under the name `path`.
+pub(super) fn set_login(server: &mut Node, volume: &Volume, path: &str) {
+    let Credentials { username, password } = &volume.credentials;
+    server.set(format!("auth.login.{path}.allow"), username);
+    server.set(format!("auth.login.{username}.password"), password);
+    server.set("auth-path", path);
 }
 
 /// A number with an optional unit (`B`, `KB`, … `PB`, any case), in bytes.

@@ -7,20 +7,9 @@
 //! order: newest key first, a changed value keeps its place) (v10.3).
 
 use crate::model::OptionList;
+use crate::options::Node;
 use std::borrow::Cow;
 use std::fmt::Write;
-
-/// One translator instance.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Node {
-    pub name: String,
-    /// Translator type, such as `cluster/distribute`.
-    pub kind: Cow<'static, str>,
-    /// As printed: newest key first.
-    pub options: OptionList,
-    /// Indexes into [`Graph::nodes`], in child order.
-    pub children: Vec<usize>,
-}
 
 /// The last node is the top.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -115,12 +104,6 @@ impl Graph {
         }
         out.push_str("}\n");
         out
-    }
-}
-
-impl Node {
-    pub(super) fn set(&mut self, key: impl Into<String>, value: impl Into<String>) {
-        self.options.set(key, value);
     }
 }
 

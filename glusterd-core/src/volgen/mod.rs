@@ -13,7 +13,7 @@ mod graph;
 mod services;
 mod spec;
 
-pub use graph::{Graph, Node};
+pub use graph::Graph;
 pub use spec::{
     SHARED_STORAGE, ServiceVolfile, Spec, VolfileTarget, Wire, file_name, lookup,
     lookup_in_snapshot, lookup_of_former_name, specs,
@@ -80,7 +80,8 @@ pub fn trial(
 ) -> Result<Graph, VolgenError> {
     let bare = volume.snapshot.as_ref().map(|_| without_quota(volume));
     let volume = bare.as_ref().unwrap_or(volume);
-    let mut build = Build::new(volume, facts).with(changes);
+    let mut build = Build::new(volume, facts);
+    changes.iter().for_each(|(key, value)| build.options.set(*key, *value));
     match spec {
         Spec::Brick(index) => brick::graph(&build, index),
         Spec::Client { trusted, wire } => {
@@ -117,7 +118,10 @@ pub fn service_graph(
 ) -> Result<Graph, VolgenError> {
     let served: Vec<&Volume> =
         volumes.values().map(|volume| &**volume).filter(|v| service.serves(v)).collect();
-    services::service(service, &served, facts)
+    match service {
+        ServiceVolfile::Quotad => services::quotad(&served, facts),
+        ServiceVolfile::Bitd | ServiceVolfile::Scrub => services::bit_rot(service, &served, facts),
+    }
 }
 
 /// Every volfile of a volume: name inside the volume's directory, and text.

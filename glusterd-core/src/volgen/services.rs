@@ -6,11 +6,12 @@
 
 use super::client::{self, Variant};
 use super::cluster::{client, clients, distribute, subvolumes};
-use super::engine::{Build, client_logs, plain, server_specials, set_ssl, write};
+use super::engine::{Build, client_logs, plain, server_specials, set_login, set_ssl, write};
 use super::graph::Graph;
 use super::spec::ServiceVolfile;
 use super::{Facts, VolgenError};
-use crate::model::{Kind, Volume, boolean};
+use crate::model::{Kind, Volume};
+use crate::options::Node;
 
 pub(super) fn rebalance(build: &Build<'_>) -> Result<Graph, VolgenError> {
     let mut graph = Graph::default();
@@ -64,12 +65,9 @@ pub(super) fn gfproxyd(build: Build<'_>) -> Result<Graph, VolgenError> {
     let again = Build { options: build.options.clone(), ..Build::new(volume, facts) };
     let mut graph = client::graph(build, Variant::Gfproxyd)?;
     let own = format!("gfproxyd-{}", volume.name);
-    let user = &volume.credentials.username;
     let server = graph.stack("protocol/server", again.name("server"));
     server.set("transport-type", volume.transport.text());
-    server.set(format!("auth.login.{own}.allow"), &**user);
-    server.set(format!("auth.login.{user}.password"), &*volume.credentials.password);
-    server.set("auth-path", own);
+    set_login(server, volume, &own);
     // A second pass, without the rewrites of client graphs: it overwrites some of them.
     plain(&mut graph, &again);
     Ok(graph)
@@ -78,7 +76,6 @@ pub(super) fn gfproxyd(build: Build<'_>) -> Result<Graph, VolgenError> {
 pub(super) fn snapd(build: &Build<'_>) -> Result<Graph, VolgenError> {
     let volume = build.volume;
     let own = format!("snapd-{}", volume.name);
-    let user = &volume.credentials.username;
     let mut graph = Graph::default();
     let snaps = graph.stack("features/snapview-server", build.name("snapview-server"));
     snaps.set("volname", volume.name.as_str());
@@ -86,13 +83,11 @@ pub(super) fn snapd(build: &Build<'_>) -> Result<Graph, VolgenError> {
     graph.stack("debug/io-stats", own.clone());
     let server = graph.stack("protocol/server", build.name("server"));
     server.set("transport-type", "tcp");
-    if build.options.value("server.ssl").and_then(boolean) == Some(true) {
+    if build.options.is_on("server.ssl") {
         server.set("transport.socket.ssl-enabled", "true");
     }
     set_ssl(server, build);
-    server.set(format!("auth.login.{own}.allow"), &**user);
-    server.set(format!("auth.login.{user}.password"), &*volume.credentials.password);
-    server.set("auth-path", &*own);
+    set_login(server, volume, &own);
     server_specials(&mut graph, build, &own);
     Ok(graph)
 }
@@ -111,19 +106,8 @@ pub(super) fn client_per_brick(mut build: Build<'_>, index: usize) -> Result<Gra
     Ok(graph)
 }
 
-/// The graph of a daemon that serves several volumes, given those it serves, in name order.
-pub(super) fn service(
-    service: ServiceVolfile,
-    volumes: &[&Volume],
-    facts: &Facts<'_>,
-) -> Result<Graph, VolgenError> {
-    match service {
-        ServiceVolfile::Quotad => quotad(volumes, facts),
-        ServiceVolfile::Bitd | ServiceVolfile::Scrub => bit_rot(service, volumes, facts),
-    }
-}
-
-fn quotad(volumes: &[&Volume], facts: &Facts<'_>) -> Result<Graph, VolgenError> {
+/// `volumes`: those it serves, in name order.
+pub(super) fn quotad(volumes: &[&Volume], facts: &Facts<'_>) -> Result<Graph, VolgenError> {
     let mut graph = Graph::default();
     graph.stack("features/quotad", "quotad".to_owned());
     for volume in volumes {
@@ -138,7 +122,7 @@ fn quotad(volumes: &[&Volume], facts: &Facts<'_>) -> Result<Graph, VolgenError> 
 }
 
 /// The signer (bitd) and the scrubber: over the clients of this node's bricks.
-fn bit_rot(
+pub(super) fn bit_rot(
     service: ServiceVolfile,
     volumes: &[&Volume],
     facts: &Facts<'_>,
@@ -159,8 +143,8 @@ fn bit_rot(
         let children = (0..below.nodes().len()).collect();
         let at = below.add_over("features/bit-rot", build.name("bit-rot-0"), children);
         match service {
-            ServiceVolfile::Scrub => set_scrub(&mut below, at, &build),
-            _ => set_bitd(&mut below, at, &build, bricks),
+            ServiceVolfile::Scrub => set_scrub(below.node(at), &build),
+            _ => set_bitd(below.node(at), &build, bricks),
         }
         graph.absorb(below, 1);
         client_logs(&mut graph, &build);
@@ -168,17 +152,16 @@ fn bit_rot(
     Ok(graph)
 }
 
-fn set_bitd(graph: &mut Graph, at: usize, build: &Build<'_>, bricks: usize) {
-    graph.node(at).set("brick-count", bricks.to_string());
+fn set_bitd(node: &mut Node, build: &Build<'_>, bricks: usize) {
+    node.set("brick-count", bricks.to_string());
     for (opt, value) in build.rows() {
         if !opt.special && matches!(opt.option, "expiry-time" | "signer-threads") {
-            graph.node(at).set(opt.option, value);
+            node.set(opt.option, value);
         }
     }
 }
 
-fn set_scrub(graph: &mut Graph, at: usize, build: &Build<'_>) {
-    let node = graph.node(at);
+fn set_scrub(node: &mut Node, build: &Build<'_>) {
     node.set("scrubber", "true");
     for (opt, value) in build.rows().filter(|(opt, _)| !opt.special) {
         match opt.option {

@@ -45,6 +45,11 @@ impl Wire {
         }
     }
 
+    /// The one that ids without a transport mean.
+    pub fn first_of(transport: Transport) -> Wire {
+        Wire::of(transport)[0]
+    }
+
     /// The wires of a volume, the one that ids without a transport mean first.
     pub fn of(transport: Transport) -> &'static [Wire] {
         match transport {
@@ -90,13 +95,12 @@ impl ServiceVolfile {
             ServiceVolfile::Quotad => "features.quota",
             ServiceVolfile::Bitd | ServiceVolfile::Scrub => "features.bitrot",
         };
-        volume.is_started() && volume.options.flag(key) == Some(true)
+        volume.is_started() && volume.options.is_on(key)
     }
 }
 
 /// Every volfile that the volume should have now.
 pub fn specs(volume: &Volume) -> Vec<Spec> {
-    let on = |key| volume.options.flag(key) == Some(true);
     let shared = volume.name.as_str() == SHARED_STORAGE;
     let bricks = 0..volume.bricks.len();
     let mut all: Vec<Spec> = bricks.clone().map(Spec::Brick).collect();
@@ -120,7 +124,7 @@ pub fn specs(volume: &Volume) -> Vec<Spec> {
     if volume.layout.kind != Kind::Distribute {
         all.push(Spec::Shd);
     }
-    if on("features.uss") && volume.status != Status::Created {
+    if volume.options.is_on("features.uss") && volume.status != Status::Created {
         all.push(Spec::Snapd);
     }
     // Quota's crawl needs them both when it is enabled and when it is disabled.
@@ -147,7 +151,7 @@ pub fn file_name(volume: &Volume, spec: Spec) -> String {
             format!("{prefix}{name}.{}-fuse.vol", wire.text())
         }
         Spec::GfproxyClient => {
-            let wire = Wire::of(volume.transport)[0].text();
+            let wire = Wire::first_of(volume.transport).text();
             format!("trusted-{name}.{wire}-gfproxy-fuse.vol")
         }
         Spec::Gfproxyd => format!("{name}.gfproxyd.vol"),
@@ -168,6 +172,10 @@ pub enum VolfileTarget {
         bare: bool,
     },
 }
+
+/// What ids of helper daemons begin with, in the order in which they are looked for.
+const PREFIXES: [(&str, Spec); 3] =
+    [("gfproxy-client/", Spec::GfproxyClient), ("gfproxyd/", Spec::Gfproxyd), ("shd/", Spec::Shd)];
 
 type Volumes = BTreeMap<VolumeName, Arc<Volume>>;
 type Snapshots = BTreeMap<SnapshotName, Arc<VolumeSnapshot>>;
@@ -210,14 +218,10 @@ pub fn lookup(volumes: &Volumes, id: &str, trusted: bool) -> Option<VolfileTarge
         let serves = volumes.values().any(|volume| service.serves(volume));
         return serves.then_some(VolfileTarget::Service(service));
     }
-    if let Some(name) = after("gfproxy-client/") {
-        return of(name, Spec::GfproxyClient);
-    }
-    if let Some(name) = after("gfproxyd/") {
-        return of(name, Spec::Gfproxyd);
-    }
-    if let Some(name) = after("shd/") {
-        return of(name, Spec::Shd);
+    for (prefix, spec) in PREFIXES {
+        if let Some(name) = after(prefix) {
+            return of(name, spec);
+        }
     }
     if id.contains("/snaps/") {
         return None;
@@ -258,7 +262,7 @@ fn by_rest(volumes: &Volumes, rest: &str, trusted: bool) -> Option<VolfileTarget
         return Some(found);
     }
     let prefix = if trusted { "trusted-" } else { "" };
-    let wire = Wire::of(volume.transport)[0].text();
+    let wire = Wire::first_of(volume.transport).text();
     let suffix = if rest.contains('.') { String::new() } else { format!(".{wire}") };
     by_file(volume, &format!("{prefix}{rest}{suffix}-fuse.vol"), whole.is_some())
 }

@@ -3,8 +3,8 @@
 
 use crate::sample::{LAYOUTS, facts, legal, map, some_specs, volume};
 use glusterd_core::model::Volume;
-use glusterd_core::options::Opt;
-use glusterd_core::volgen::{Graph, Node, Spec, graph};
+use glusterd_core::options::{Node, Opt};
+use glusterd_core::volgen::{Graph, Spec, graph};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// `TYPE.OPTION` for an option that came, went or changed, `+TYPE` and `-TYPE` for nodes.

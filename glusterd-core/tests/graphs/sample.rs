@@ -5,7 +5,7 @@ use glusterd_core::model::{
     ThinArbiter, Transport, Volume, VolumeId, VolumeName, boolean,
 };
 use glusterd_core::options::{
-    Opt, OptionMap, Range, TranslatorNode, Value, check_nodes, check_value, refresh_op_versions,
+    Opt, OptionMap, Range, Value, check_nodes, check_value, refresh_op_versions,
     set_creation_defaults,
 };
 use glusterd_core::volgen::{Facts, Graph, Spec, graph, specs, trial};
@@ -167,17 +167,7 @@ pub fn some_specs(volume: &Volume) -> impl Iterator<Item = Spec> + use<> {
 }
 
 fn judged(graph: &Graph) -> bool {
-    let nodes: Vec<TranslatorNode<'_>> = graph
-        .nodes()
-        .iter()
-        .map(|node| TranslatorNode {
-            xlator: &node.kind,
-            name: &node.name,
-            options: &node.options,
-            children: &node.children,
-        })
-        .collect();
-    check_nodes(map(), &nodes).is_ok()
+    check_nodes(map(), graph.nodes()).is_ok()
 }
 
 /// Values that `legal` made up and the translator refuses; a test of the tests.
