@@ -152,11 +152,8 @@ impl AddBrick {
         hosts: &'a [String],
     ) -> WantedBricks<'a> {
         let raises = layout.replica > volume.layout.replica;
-        let (spread, copies) = match volume.layout.kind {
-            Kind::Distribute => (None, false),
-            Kind::Replicate => (Some(("replicate", layout.leaf())), raises && !self.force),
-            Kind::Disperse => (Some(("disperse", layout.leaf())), false),
-        };
+        let spread = volume.layout.kind.translator().map(|kind| (kind, layout.leaf()));
+        let copies = volume.layout.kind == Kind::Replicate && raises && !self.force;
         let beside = if copies { hosts } else { &[] };
         let new = WantedBricks::new(&self.volume, &self.bricks, self.force, PRE_VALIDATION);
         WantedBricks { spread, beside, ..new }

@@ -59,7 +59,7 @@ impl Bitrot {
             let text = "Volume is stopped, start volume before executing bit rot command.";
             return no(text.to_owned());
         }
-        let enabled = volume.options.flag("features.bitrot") == Some(true);
+        let enabled = volume.options.is_on("features.bitrot");
         if self.op == op::ENABLE {
             return if enabled { no("Bitrot is already enabled".to_owned()) } else { Ok(()) };
         }

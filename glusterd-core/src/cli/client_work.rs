@@ -1,8 +1,8 @@
 //! What the `gluster` program does by itself, without the daemon: the daemon does it for callers of the API.
 
-use super::common::{CommandArgs, STAGING, all_done, blamed, volume};
+use super::common::{CommandArgs, STAGING, all_done, done_here, started};
 use super::table::{CommandRow, row};
-use crate::model::{Refusal, Volume};
+use crate::model::Refusal;
 use crate::ops::{
     Access, Commit, GetQuotaUsage, Operation, PlanContext, RunHealTool, RunProgram, SharedFile,
 };
@@ -19,14 +19,6 @@ pub const OUTPUT: &str = "output";
 /// Below the working directory; `create push-pem` sends this file to the other site.
 const PUBLIC_KEYS_FILE: &str = "geo-replication/common_secret.pem.pub";
 
-fn started<'a>(cx: &PlanContext<'a>, name: &str) -> Result<&'a Volume, Refusal> {
-    let volume = volume(cx.view, name)?;
-    match volume.is_started() {
-        true => Ok(volume),
-        false => Err(Refusal::staged(format!("Volume {name} is not started"))),
-    }
-}
-
 impl GetQuotaUsage {
     fn parse(dict: &Dict) -> Result<GetQuotaUsage, Refusal> {
         Ok(GetQuotaUsage { volume: CommandArgs(dict).volname()? })
@@ -37,11 +29,10 @@ impl GetQuotaUsage {
 #[async_trait]
 impl Operation for GetQuotaUsage {
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
-        if started(cx, &self.volume)?.options.flag("features.quota") != Some(true) {
+        if !started(cx.view, &self.volume, "is not started")?.options.is_on("features.quota") {
             return Err(Refusal::staged("Quota is disabled, please enable quota"));
         }
-        let found = cx.ask_here(self.clone()).await;
-        let found = found.map_err(|error| blamed(cx.view, cx.view.me, &error, STAGING))?;
+        let found = done_here(cx, self.clone()).await?;
         reply.set_str(OUTPUT, serde_json::to_string(&found).expect("texts and numbers"));
         Ok(None)
     }
@@ -60,9 +51,8 @@ impl RunHealTool {
 #[async_trait]
 impl Operation for RunHealTool {
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
-        started(cx, &self.volume)?;
-        let text = cx.ask_here(self.clone()).await;
-        reply.set_str(OUTPUT, text.map_err(|error| blamed(cx.view, cx.view.me, &error, STAGING))?);
+        started(cx.view, &self.volume, "is not started")?;
+        reply.set_str(OUTPUT, done_here(cx, self.clone()).await?);
         Ok(None)
     }
 }

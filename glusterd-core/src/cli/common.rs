@@ -1,7 +1,7 @@
 //! What commands share: reading requests, finding volumes, nodes and their refusals.
 
 use crate::model::{Brick, NodeId, Refusal, Volume, errno};
-use crate::ops::{GetStatus, NodeError, NodeStatus, PlanContext, Responses};
+use crate::ops::{GetStatus, NodeError, NodeStatus, PlanContext, Request, Responses};
 use crate::rpc::Dict;
 use crate::store::View;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +34,20 @@ impl CommandArgs<'_> {
 /// Looks a volume up by the name in a request; the refusal of most commands has op_errno 30800.
 pub fn volume<'v>(view: &'v View, name: &str) -> Result<&'v Arc<Volume>, Refusal> {
     view.volume(name).ok_or_else(|| Refusal::staged(format!("Volume {name} does not exist")))
+}
+
+/// The same for commands whose handler looks it up: op_errno 0.
+pub fn handler_volume<'v>(view: &'v View, name: &str) -> Result<&'v Arc<Volume>, Refusal> {
+    volume(view, name).map_err(|refusal| refusal.with_errno(0))
+}
+
+/// The same for commands that need it started; `otherwise` follows its name in the refusal.
+pub fn started<'v>(view: &'v View, name: &str, otherwise: &str) -> Result<&'v Volume, Refusal> {
+    let volume = volume(view, name)?;
+    match volume.is_started() {
+        true => Ok(volume),
+        false => Err(Refusal::staged(format!("Volume {name} {otherwise}"))),
+    }
 }
 
 /// `vol-id`, which the CLI prints in its XML; none for `all`.
@@ -81,6 +95,15 @@ pub fn blamed(view: &View, node: NodeId, error: &NodeError, [before, after]: Bla
         false => format!("{before}{}{after}{}", shown_host(view, node), error.text()),
     };
     Refusal::staged(text).with_errno(error.errno())
+}
+
+/// What this node responds.
+///
+/// # Errors
+/// Its own words and number.
+pub async fn done_here<R: Request>(cx: &PlanContext<'_>, ask: R) -> Result<R::Response, Refusal> {
+    let response = cx.ask_here(ask).await;
+    response.map_err(|error| Refusal::staged(error.text()).with_errno(error.errno()))
 }
 
 /// What the nodes responded.

@@ -5,14 +5,13 @@
 use super::bricks::{PlacedBrick, WantedBricks, overridden, parse_bricks};
 use super::common::{CommandArgs, STAGING, blamed};
 use super::motion::by_node;
-use super::set::of_node;
+use super::set::{of_node, question};
 use crate::model::{
     Brick, BrickSpec, Credentials, Kind, Layout, Refusal, ThinArbiter, Transport, Volume, VolumeId,
     VolumeName,
 };
-use crate::ops::{
-    Access, CommandHooks, Commit, GetOptionFacts, MarkBricks, Operation, PlanContext, UnmarkBricks,
-};
+use crate::ops::{Access, CommandHooks, Commit, MarkBricks, Operation, PlanContext, UnmarkBricks};
+use crate::options::Needs;
 use crate::rpc::Dict;
 use crate::store::Edit;
 use async_trait::async_trait;
@@ -77,9 +76,7 @@ impl CreateVolume {
             return Ok(());
         }
         let nodes = by_node(placed).into_keys().collect();
-        let (volume, trash_dir, client_op_version) = (None, None, None);
-        let question = GetOptionFacts { volume, directories: vec![], trash_dir, client_op_version };
-        for (node, facts) in cx.ask_all(nodes, question).await {
+        for (node, facts) in cx.ask_all(nodes, question(None, Needs::default())).await {
             let facts = facts.map_err(|error| blamed(cx.view, node, &error, STAGING))?;
             facts.check_rdma().map_err(|text| of_node(cx, node, Refusal::staged(text)))?;
         }
@@ -143,11 +140,7 @@ impl Operation for CreateVolume {
         if cx.view.volume(&self.volume).is_some() {
             return Err(Refusal::handler(format!("Volume {} already exists", self.volume)));
         }
-        let spread = match self.layout.kind {
-            Kind::Distribute => None,
-            Kind::Replicate => Some(("replicate", self.layout.leaf())),
-            Kind::Disperse => Some(("disperse", self.layout.leaf())),
-        };
+        let spread = self.layout.kind.translator().map(|kind| (kind, self.layout.leaf()));
         let new = WantedBricks::new(&self.volume, &self.bricks, self.force, STAGING);
         let wanted = WantedBricks { spread, ..new };
         let hosts = wanted.check_hosts(cx).await?;

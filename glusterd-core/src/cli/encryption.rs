@@ -10,7 +10,7 @@ use crate::options::OptionChange;
 
 /// What its nodes need, if anything of the volume is encrypted.
 fn needs(volume: &Volume) -> Option<CheckEncryption> {
-    let is_on = |key| volume.options.flag(key) == Some(true);
+    let is_on = |key| volume.options.is_on(key);
     let value = |key| volume.options.value(key).map(str::to_owned);
     (is_on("server.ssl") || is_on("client.ssl")).then(|| CheckEncryption {
         certificate: value("ssl.own-cert"),

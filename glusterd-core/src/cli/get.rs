@@ -2,11 +2,12 @@
 //!
 //! Decided in `options`. Facts: glusterd-handler.c:4670-4950 (v10.3): refusals have op_errno 0.
 
-use super::common::CommandArgs;
+use super::common::{CommandArgs, handler_volume};
+use super::set::question;
 use crate::model::{OP_VERSION_10, Refusal};
-use crate::ops::{Commit, GetOptionFacts, Operation, PlanContext};
+use crate::ops::{Commit, Operation, PlanContext};
 use crate::options::{
-    MAX_OP_VERSION, Values, all_of_pool, all_of_volume, one_of_pool, one_of_volume,
+    MAX_OP_VERSION, Needs, Values, all_of_pool, all_of_volume, one_of_pool, one_of_volume,
 };
 use crate::rpc::Dict;
 use async_trait::async_trait;
@@ -38,8 +39,7 @@ impl GetOption {
                 false => one_of_pool(map, &view.global, op_version_max, &self.key),
             };
         }
-        let missing = || Refusal::handler(format!("Volume {} does not exist", self.volume));
-        let volume = view.volume(&self.volume).ok_or_else(missing)?;
+        let volume = handler_volume(view, &self.volume)?;
         match all {
             true => Ok(all_of_volume(map, volume, &view.global)),
             false => one_of_volume(map, volume, &view.global, &self.key),
@@ -50,13 +50,7 @@ impl GetOption {
 /// The highest operating version that this node and all that respond understand.
 async fn op_version_max(cx: &PlanContext<'_>) -> u32 {
     let others = cx.view.alive.iter().copied().filter(|node| *node != cx.view.me);
-    let request = GetOptionFacts {
-        volume: None,
-        directories: vec![],
-        trash_dir: None,
-        client_op_version: None,
-    };
-    let facts = cx.ask_all(others.collect(), request).await;
+    let facts = cx.ask_all(others.collect(), question(None, Needs::default())).await;
     let known = facts.into_iter().flat_map(|(_, facts)| facts);
     let of_others = known.map(|facts| facts.op_version_max.max(OP_VERSION_10));
     of_others.fold(cx.view.release.op_version_max(), u32::min)

@@ -3,7 +3,7 @@
 //! Facts: glusterd-volume-ops.c:645-756, 1560-1720; glusterd-op-sm.c `glusterd_bricks_select_heal_volume`;
 //! glusterd-utils.c `_heal_volume_add_shd_rsp` (v10.3).
 
-use super::common::{CommandArgs, PoolStatus, some_holders};
+use super::common::{CommandArgs, PoolStatus, handler_volume, some_holders};
 use super::set::SetVolume;
 use crate::model::{Brick, BrickSpec, Kind, NodeId, Refusal, Volume};
 use crate::ops::{
@@ -109,29 +109,22 @@ impl Heal {
     /// Subvolumes that `node` is asked about.
     fn subvolumes(&self, cx: &PlanContext<'_>, volume: &Volume, node: NodeId) -> Vec<usize> {
         let leaf = volume.layout.leaf();
-        let groups = volume.bricks.chunks(leaf).enumerate();
-        let local = |group: &[Brick]| group.iter().any(|b| b.node == node);
-        match self.op {
-            // One node of each subvolume crawls everything: the live one with the highest id.
-            op::FULL => groups
-                .filter(|(_, group)| {
-                    let live = group.iter().map(|b| b.node).filter(|n| cx.view.alive.contains(n));
-                    live.max() == Some(node)
-                })
-                .map(|(i, _)| i)
-                .collect(),
-            op::COUNT_PER_REPLICA => {
-                let at = self.replica_of.as_ref().and_then(|spec| {
-                    // Stock takes the first path that begins like this one, on whatever host.
-                    let alike = |brick: &Brick| brick.path.starts_with(&spec.path);
-                    let exact = volume.position(&spec.host, &spec.path);
-                    exact.or_else(|| volume.bricks.iter().position(alike))
-                });
-                let mut groups = groups.filter(|(i, _)| at.is_some_and(|at| at / leaf == *i));
-                groups.find(|(_, group)| local(group)).map(|(i, _)| i).into_iter().collect()
+        let at = self.replica_of.as_ref().and_then(|spec| {
+            // Stock takes the first path that begins like this one, on whatever host.
+            let alike = |brick: &Brick| brick.path.starts_with(&spec.path);
+            let exact = volume.position(&spec.host, &spec.path);
+            exact.or_else(|| volume.bricks.iter().position(alike))
+        });
+        let is_asked = |(i, group): &(usize, &[Brick])| {
+            let mut nodes = group.iter().map(|brick| brick.node);
+            match self.op {
+                // One node of each subvolume crawls everything: the live one with the highest id.
+                op::FULL => nodes.filter(|n| cx.view.alive.contains(n)).max() == Some(node),
+                op::COUNT_PER_REPLICA if at.is_none_or(|at| at / leaf != *i) => false,
+                _ => nodes.any(|n| n == node),
             }
-            _ => groups.filter(|(_, group)| local(group)).map(|(i, _)| i).collect(),
-        }
+        };
+        volume.bricks.chunks(leaf).enumerate().filter(is_asked).map(|(i, _)| i).collect()
     }
 
     /// The call into a node's self-heal daemon, if it has anything to do with the form.
@@ -200,8 +193,7 @@ impl Operation for Heal {
     }
 
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
-        let missing = || Refusal::handler(format!("Volume {} does not exist", self.volume));
-        let volume = cx.view.volume(&self.volume).ok_or_else(missing)?;
+        let volume = handler_volume(cx.view, &self.volume)?;
         let switch = self.switch(volume)?;
         let mut results = Vec::new();
         let commit = match switch {

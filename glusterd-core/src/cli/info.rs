@@ -13,12 +13,6 @@ use async_trait::async_trait;
 /// LIST_VOLUME.
 pub struct ListVolumes;
 
-impl ListVolumes {
-    pub fn parse(_: &Dict) -> Result<ListVolumes, Refusal> {
-        Ok(ListVolumes)
-    }
-}
-
 #[async_trait]
 impl Operation for ListVolumes {
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {

@@ -4,13 +4,14 @@
 //! `ops/node_motion.rs`. Facts: glusterd-rebalance.c, glusterd-utils.c:12190, :13470 (v10.3).
 
 use super::bricks::PlacedBrick;
-use super::common::{PRE_VALIDATION, all_done, blamed};
+use super::common::{PRE_VALIDATION, all_done, done_here};
 use super::graphs::facts;
-use crate::model::{NodeId, Refusal, Volume};
-use crate::ops::{BlameEmpty, GetOptionFacts, MarkBricks, MarkEmpty, PlanContext};
+use super::set::question;
+use crate::model::{DefragStatus, NodeId, Refusal, Task, TaskKind, Volume};
+use crate::ops::{BlameEmpty, MarkBricks, MarkEmpty, PlanContext};
+use crate::options::Needs;
 use crate::volgen::{Spec, Wire, graph};
 use std::collections::BTreeMap;
-use uuid::Uuid;
 
 /// Op-version of GlusterFS 3.6.0: older clients lose data while files move.
 const MOVES_SAFELY: u32 = 30_600;
@@ -50,12 +51,11 @@ pub async fn blame_new(
     empty: Vec<String>,
     replaced: bool,
 ) -> Result<(), Refusal> {
-    let wire = Wire::of(after.transport).first().copied().unwrap_or(Wire::Tcp);
+    let wire = Wire::first_of(after.transport);
     let client = graph(after, Spec::Client { trusted: true, wire }, &facts(cx));
     let volfile = client.map_err(|error| Refusal::staged(error.reason))?.text();
     let blame = BlameEmpty { volume: after.name.to_string(), volfile, ids: empty, replaced };
-    let blamed_here = cx.ask_here(blame).await;
-    blamed_here.map_err(|error| blamed(cx.view, cx.view.me, &error, PRE_VALIDATION))
+    done_here(cx, blame).await
 }
 
 /// Host and path of each node's bricks.
@@ -77,12 +77,8 @@ pub async fn refuse_old_clients(
     volume: &Volume,
     starting: &str,
 ) -> Result<(), Refusal> {
-    let request = GetOptionFacts {
-        volume: Some(volume.name.to_string()),
-        directories: vec![],
-        trash_dir: None,
-        client_op_version: Some(MOVES_SAFELY),
-    };
+    let needs = Needs { client_op_version: Some(MOVES_SAFELY), ..Needs::default() };
+    let request = question(Some(volume.name.to_string()), needs);
     let facts = cx.ask_all(cx.alive(), request).await;
     let mut old = facts.into_iter().filter_map(|(_, facts)| facts.ok()?.old_client);
     match old.next() {
@@ -97,7 +93,10 @@ pub async fn refuse_old_clients(
     }
 }
 
-/// A hash that layouts of this run carry: not 0 and not 1, which mean none and invalid.
-pub fn commit_hash(fresh: &Uuid) -> u32 {
-    (fresh.as_u128() as u32) | 0x100
+/// A task that begins now; the arguments are its fields.
+pub fn new_task(cx: &PlanContext<'_>, kind: TaskKind, command: u32, bricks: Vec<String>) -> Task {
+    // Layouts of this run carry it: not 0 and not 1, which mean none and invalid.
+    let commit_hash = (cx.fresh[1].as_u128() as u32) | 0x100;
+    let status = DefragStatus::Started;
+    Task { id: cx.fresh[0], kind, command, commit_hash, status, bricks, over: false }
 }

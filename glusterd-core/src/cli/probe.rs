@@ -37,10 +37,6 @@ impl Probe {
         Ok(Probe(CommandArgs(dict).text("hostname", "Failed to get hostname")?))
     }
 
-    fn no(&self, errno: i32, text: String) -> Refusal {
-        Refusal::handler(text).with_errno(errno)
-    }
-
     /// The daemon behind the name, fit to be asked for.
     fn found<'a>(
         &self,
@@ -51,26 +47,26 @@ impl Probe {
         let found = match candidate.found.as_slice() {
             _ if !candidate.reached => {
                 let text = "Probe returned with Transport endpoint is not connected";
-                return Err(self.no(ENOTCONN, text.to_owned()));
+                return Err(no(ENOTCONN, text));
             }
             [] => {
                 let text = format!(
                     "{host} runs no glusterd that uses this pool's coordination service; both \
                      need the same coordinator in their settings"
                 );
-                return Err(self.no(code::ADD_FAILED, text));
+                return Err(no(code::ADD_FAILED, text));
             }
             [found] => found,
             _ => {
                 let text = format!(
                     "More than one glusterd of this coordination service says to be {host}"
                 );
-                return Err(self.no(code::ADD_FAILED, text));
+                return Err(no(code::ADD_FAILED, text));
             }
         };
         if found.node() == view.me {
             let text = format!("Peer uuid (host {host}) is same as local uuid");
-            return Err(self.no(code::SAME_UUID, text));
+            return Err(no(code::SAME_UUID, text));
         }
         Ok(found)
     }
@@ -93,22 +89,21 @@ impl Probe {
                 "{} is either already part of another cluster or having volumes configured",
                 self.0
             );
-            return Err(self.no(code::ANOTHER_CLUSTER, text));
+            return Err(no(code::ANOTHER_CLUSTER, text));
         }
         if found.op_version_max < view.op_version() {
             let text = format!("Peer {} does not support required op-version", self.0);
-            return Err(self.no(code::ADD_FAILED, text));
+            return Err(no(code::ADD_FAILED, text));
         }
         let Some(adoption) = found.adoption() else {
             let text = format!("Failed to add peer information on {}", self.0);
-            return Err(self.no(code::ADD_FAILED, text));
+            return Err(no(code::ADD_FAILED, text));
         };
         let node = found.node();
         let mut edits = vec![Edit::PutPeer(peer(node, self.0.clone())), Edit::Adopt(adoption)];
         if !view.peers.contains_key(&view.me) {
             let Some(mine) = candidate.my_address.clone() else {
-                let text = "Probe returned with Resource temporarily unavailable".to_owned();
-                return Err(self.no(EAGAIN, text));
+                return Err(no(EAGAIN, "Probe returned with Resource temporarily unavailable"));
             };
             // Other nodes may not know this one's name: the address is there as well, and stands first, where
             // stock's daemon looks, if the administrator uses addresses.
@@ -125,6 +120,10 @@ impl Probe {
     }
 }
 
+fn no(errno: i32, text: impl Into<String>) -> Refusal {
+    Refusal::handler(text).with_errno(errno)
+}
+
 fn peer(id: NodeId, name: String) -> Peer {
     Peer { id, hostnames: vec![name], state: PeerState::Befriended }
 }
@@ -138,23 +137,21 @@ impl Operation for Probe {
     async fn run(&self, cx: &PlanContext<'_>, _: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let host = &self.0;
         if !cx.view.blocked().is_empty() {
-            return Err(self.no(code::QUORUM, NO_QUORUM.to_owned()));
+            return Err(no(code::QUORUM, NO_QUORUM));
         }
         let candidate = match cx.ask_here(FindPeer { host: host.clone() }).await {
             Ok(candidate) => candidate,
-            Err(NodeError::Refused { text, errno }) => return Err(self.no(errno, text)),
+            Err(NodeError::Refused { text, errno }) => return Err(no(errno, text)),
             Err(NodeError::NoResponse(_)) => {
-                let text = "Probe returned with Connection timed out".to_owned();
-                return Err(self.no(ETIMEDOUT, text));
+                return Err(no(ETIMEDOUT, "Probe returned with Connection timed out"));
             }
         };
         if candidate.is_me && !candidate.has_rejoined {
-            let text = "Probe on localhost not needed".to_owned();
-            return Err(self.no(code::LOCALHOST, text).with_ret(0));
+            return Err(no(code::LOCALHOST, "Probe on localhost not needed").with_ret(0));
         }
         if candidate.has_rejoined || cx.view.others().any(|peer| peer.hostnames.contains(host)) {
             let text = format!("Host {host} port {} already in peer list", daemon_port());
-            return Err(self.no(code::FRIEND, text).with_ret(0));
+            return Err(no(code::FRIEND, text).with_ret(0));
         }
         self.take_in(cx.view, &candidate).map(Some)
     }

@@ -6,7 +6,7 @@
 //!
 //! Facts: glusterd-quota.c:490-1380, 1597-1760, 2027-2190; glusterd-utils.c:12700-12830 (v10.3).
 
-use super::common::{self, CommandArgs, STAGING, all_done, blamed, some_holders};
+use super::common::{self, CommandArgs, STAGING, all_done, done_here, some_holders};
 use crate::model::{LimitKind, QUOTA_LIMITS_MAX, QuotaLimit, Refusal, Volume};
 use crate::ops::{Access, ChangeQuota, Commit, Operation, PlanContext, QuotaStep};
 use crate::options::{self, OptionMap, number};
@@ -96,7 +96,7 @@ impl QuotaCommand {
         if !volume.is_started() {
             return no("Volume is stopped, start volume before executing quota command.");
         }
-        let on = |key| volume.options.flag(key) == Some(true);
+        let on = |key| volume.options.is_on(key);
         let (quota, objects) = (on("features.quota"), on("features.inode-quota"));
         match self.form {
             form::ENABLE if quota => no("Quota is already enabled"),
@@ -183,7 +183,7 @@ impl QuotaCommand {
             Some((hard, soft)) => QuotaStep::SetLimit { path: path.clone(), objects, hard, soft },
             None => QuotaStep::RemoveLimit { path: path.clone(), objects, listed },
         };
-        self.do_here(cx, step).await?;
+        done_here(cx, self.step(step)).await?;
         for (at, gfid) in found.iter().enumerate() {
             reply.set_str(format!("gfid{at}"), gfid.to_string());
         }
@@ -196,11 +196,6 @@ impl QuotaCommand {
         }
         // The volume's own version stays: no daemon reads the list.
         Ok((after != *volume).then(|| Commit::volume(after)))
-    }
-
-    async fn do_here(&self, cx: &PlanContext<'_>, step: QuotaStep) -> Result<(), Refusal> {
-        let done = cx.ask_here(self.step(step)).await;
-        done.map(drop).map_err(|error| blamed(cx.view, cx.view.me, &error, STAGING))
     }
 
     fn not_listed(&self, volume: &Volume, gfid: Uuid, path: &str) -> String {
@@ -229,11 +224,9 @@ impl QuotaCommand {
             let max = i64::MAX;
             Refusal::staged(format!("Hard-limit value out of range (0 - {max}): {text}"))
         })?;
-        let soft = match self.request.str("soft-limit") {
-            Some(text) => Some(number::percent(text).ok_or_else(failed)? as i64),
-            None => None,
-        };
-        Ok(Some((hard, soft)))
+        let soft =
+            self.request.str("soft-limit").map(|text| number::percent(text).ok_or_else(failed));
+        Ok(Some((hard, soft.transpose()?.map(|percent| percent as i64))))
     }
 }
 
@@ -274,7 +267,7 @@ impl Operation for QuotaCommand {
             form::ENABLE | form::ENABLE_OBJECTS | form::DISABLE => Some(self.switch(cx, volume)),
             _ if self.is_limit() => self.change_limit(cx, volume, reply).await?,
             _ if self.is_list() => {
-                self.do_here(cx, QuotaStep::MountForList).await?;
+                done_here(cx, self.step(QuotaStep::MountForList)).await?;
                 let soft = volume.options.value("features.default-soft-limit").unwrap_or("80%");
                 reply.set_str("default-soft-limit", soft);
                 None

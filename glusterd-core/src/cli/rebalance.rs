@@ -5,7 +5,7 @@
 
 use super::common::{self, CommandArgs, shown_host};
 use super::hosts::find_bricks;
-use super::motion::{commit_hash, refuse_old_clients};
+use super::motion::{new_task, refuse_old_clients};
 use crate::model::{DefragStatus, NodeId, Refusal, Task, TaskKind, Volume};
 use crate::ops::{
     Access, AskRebalance, AwaitClients, Commit, Operation, PlanContext, RebalanceState,
@@ -18,20 +18,14 @@ use std::collections::BTreeMap;
 /// `gf_cli_defrag_type` as far as it can be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RebalanceAction {
-    Start,
+    /// With the number that was sent, which the processes are given too.
+    Start(TaskKind, u32),
     Stop,
     Status,
-    FixLayout,
-    StartForce,
 }
 
-const ACTIONS: [(u32, RebalanceAction); 5] = [
-    (1, RebalanceAction::Start),
-    (2, RebalanceAction::Stop),
-    (3, RebalanceAction::Status),
-    (4, RebalanceAction::FixLayout),
-    (5, RebalanceAction::StartForce),
-];
+/// The number of `start force`.
+const START_FORCE: u32 = 5;
 
 /// From here on this node is the last one in replies, not the first.
 const OWN_ROW_LAST: u32 = 60_000;
@@ -49,8 +43,13 @@ impl Defrag {
         let args = CommandArgs(dict);
         let volume = args.text("volname", "Failed to get volume name")?;
         let code: u32 = args.number("rebalance-command", "Failed to get command")?;
-        let action = ACTIONS.iter().find(|(known, _)| *known == code).map(|(_, action)| *action);
-        let action = action.ok_or_else(|| Refusal::handler("Operation failed"))?;
+        let action = match code {
+            1 | START_FORCE => RebalanceAction::Start(TaskKind::Rebalance, code),
+            2 => RebalanceAction::Stop,
+            3 => RebalanceAction::Status,
+            4 => RebalanceAction::Start(TaskKind::FixLayout, code),
+            _ => return Err(Refusal::handler("Operation failed")),
+        };
         let bricks = (1..).map_while(|n| dict.str(&format!("brick{n}"))).map(str::to_owned);
         let typed = dict.str("cmd-str").is_some_and(|text| text.contains("remove-brick"));
         Ok(Defrag { volume, action, removal: typed.then(|| bricks.collect()) })
@@ -70,9 +69,7 @@ impl Defrag {
         }
         match self.action {
             RebalanceAction::Stop | RebalanceAction::Status => self.check_task(volume, leaving),
-            RebalanceAction::Start | RebalanceAction::FixLayout | RebalanceAction::StartForce => {
-                Ok(())
-            }
+            RebalanceAction::Start(..) => Ok(()),
         }
     }
 
@@ -106,27 +103,6 @@ impl Defrag {
             }
             _ => Ok(()),
         }
-    }
-
-    fn start(&self, cx: &PlanContext<'_>, volume: &Volume) -> Volume {
-        let (kind, command) = match self.action {
-            RebalanceAction::FixLayout => (TaskKind::FixLayout, 4),
-            RebalanceAction::StartForce => (TaskKind::Rebalance, 5),
-            RebalanceAction::Start | RebalanceAction::Stop | RebalanceAction::Status => {
-                (TaskKind::Rebalance, 1)
-            }
-        };
-        let mut after = volume.clone();
-        after.task = Some(Task {
-            id: cx.fresh[0],
-            kind,
-            command,
-            commit_hash: commit_hash(&cx.fresh[1]),
-            status: DefragStatus::Started,
-            bricks: vec![],
-            over: false,
-        });
-        after
     }
 
     /// The processes have been asked to stop; here their end becomes what the pool wants.
@@ -172,14 +148,15 @@ impl Operation for Defrag {
         self.check(volume, &leaving.collect::<Vec<bool>>())?;
         let mut rows = None;
         let after = match self.action {
-            RebalanceAction::Start | RebalanceAction::FixLayout | RebalanceAction::StartForce => {
-                if self.action != RebalanceAction::StartForce {
+            RebalanceAction::Start(kind, command) => {
+                if command != START_FORCE {
                     refuse_old_clients(cx, volume, "rebalance").await?;
                 }
                 self.check_start(volume)?;
                 // Files that move to bricks which a client does not know are lost from its sight.
                 let _late_at_worst = cx.ask_here(AwaitClients).await;
-                Some(self.start(cx, volume))
+                let task = Some(new_task(cx, kind, command, vec![]));
+                Some(Volume { task, ..Volume::clone(volume) })
             }
             RebalanceAction::Stop | RebalanceAction::Status => {
                 let stop = self.action == RebalanceAction::Stop;
@@ -233,10 +210,7 @@ fn table(view: &View, rows: &NodeRows, task: &Task, reply: &mut Dict) {
 
 fn in_order(view: &View) -> Vec<NodeId> {
     let mut nodes: Vec<NodeId> = view.others().map(|peer| peer.id).collect();
-    if view.op_version() < OWN_ROW_LAST {
-        nodes.insert(0, view.me)
-    } else {
-        nodes.push(view.me)
-    }
+    let at = if view.op_version() < OWN_ROW_LAST { 0 } else { nodes.len() };
+    nodes.insert(at, view.me);
     nodes
 }

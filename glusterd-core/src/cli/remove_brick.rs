@@ -2,9 +2,11 @@
 //!
 //! Facts: glusterd-brick-ops.c:640-830 (handler), 1590-2025 (staging), 2270-2590 (commit) (v10.3).
 
-use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, STAGING, blamed};
+use super::common::{
+    self, CommandArgs, PRE_VALIDATION, PoolStatus, STAGING, blamed, handler_volume,
+};
 use super::hosts::find_bricks;
-use super::motion::{commit_hash, refuse_old_clients};
+use super::motion::{new_task, refuse_old_clients};
 use super::remove_layout::{Leaving, layout_after, leaving};
 use super::replication::refuse_while_replicating;
 use crate::model::{DefragStatus, Kind, Progress, Refusal, Task, TaskKind, Volume};
@@ -161,15 +163,8 @@ impl RemoveBrick {
             after.bricks[*at].decommissioned = true;
         }
         let spec = |at: &usize| volume.bricks[*at].spec().to_string();
-        after.task = Some(Task {
-            id: cx.fresh[0],
-            kind: TaskKind::RemoveBrick,
-            command: 5,
-            commit_hash: commit_hash(&cx.fresh[1]),
-            status: DefragStatus::Started,
-            bricks: leaving.positions.iter().map(spec).collect(),
-            over: false,
-        });
+        let bricks = leaving.positions.iter().map(spec).collect();
+        after.task = Some(new_task(cx, TaskKind::RemoveBrick, 5, bricks));
         after
     }
 
@@ -238,8 +233,7 @@ impl Operation for RemoveBrick {
     }
 
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
-        let missing = || Refusal::handler(format!("Volume {} does not exist", self.volume));
-        let volume = cx.view.volume(&self.volume).ok_or_else(missing)?;
+        let volume = handler_volume(cx.view, &self.volume)?;
         let found = find_bricks(cx, volume, &self.bricks).await?;
         let leaving = leaving(volume, &self.bricks, self.replica, &found)?;
         if leaving.positions.len() == volume.bricks.len() {

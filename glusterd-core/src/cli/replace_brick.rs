@@ -7,7 +7,7 @@
 //! `glusterd_brick_op_prerequisites` (v10.3).
 
 use super::bricks::{PlacedBrick, WantedBricks};
-use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, blamed};
+use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, blamed, handler_volume};
 use super::hosts::{HostTable, find_brick};
 use super::motion::{blame_new, mark_new};
 use super::replication::refuse_while_replicating;
@@ -164,12 +164,9 @@ impl ReplaceBrick {
         }
         after
     }
-}
 
-impl ReplaceBrick {
     async fn plan(&self, cx: &PlanContext<'_>) -> Result<Option<Commit>, Refusal> {
-        let missing = || Refusal::handler(format!("Volume {} does not exist", self.volume));
-        let volume = cx.view.volume(&self.volume).ok_or_else(missing)?;
+        let volume = handler_volume(cx.view, &self.volume)?;
         let found = find_brick(cx, volume, &self.source).await?;
         let at = self.source(volume, found)?;
         let old = &volume.bricks[at];

@@ -41,13 +41,9 @@ impl SetVolume {
         }
         let mut pairs = Vec::new();
         while let Some(key) = dict.str(&format!("key{}", pairs.len() + 1)) {
-            let value = dict.str(&format!("value{}", pairs.len() + 1));
-            let missing = || {
-                Refusal::handler(format!(
-                    "Failed to get value while handling volume set for {volume}"
-                ))
-            };
-            pairs.push((key.to_owned(), value.ok_or_else(missing)?.to_owned()));
+            let missing = format!("Failed to get value while handling volume set for {volume}");
+            let value = CommandArgs(dict).text(&format!("value{}", pairs.len() + 1), &missing)?;
+            pairs.push((key.to_owned(), value));
             if pairs.len() > PAIRS_MAX {
                 return Err(Refusal::handler("Too many options in one command"));
             }
@@ -91,13 +87,13 @@ impl Operation for SetVolume {
         }
         let set = Set { target, pairs, special };
         let pool = pool(cx.view);
-        let facts = match set.needs(&pool) {
-            Some(needs) => Some(cx.ask_all(cx.alive(), question(volume, target, needs)).await),
-            None => None,
-        };
         let graphs = VolumeGraphs::new(cx);
-        match facts {
-            Some(facts) => stage_everywhere(cx, &pool, &set, &graphs, facts)?,
+        match set.needs(&pool) {
+            Some(needs) => {
+                let name = matches!(target, Target::Volume(_)).then(|| volume.clone());
+                let facts = cx.ask_all(cx.alive(), question(name, needs)).await;
+                stage_everywhere(cx, &pool, &set, &graphs, facts)?;
+            }
             None => stage_set(&pool, &set, &NodeFacts::default(), &graphs)?,
         }
         let change = apply_set(&pool, &set, &graphs)?;
@@ -159,9 +155,9 @@ pub fn commit(cx: &PlanContext<'_>, change: OptionChange) -> Commit {
     }
 }
 
-fn question(name: &str, target: Target<'_>, needs: Needs) -> GetOptionFacts {
+/// What nodes are asked about a volume, or about the pool.
+pub fn question(volume: Option<String>, needs: Needs) -> GetOptionFacts {
     let Needs { directories, trash_dir, client_op_version, .. } = needs;
-    let volume = matches!(target, Target::Volume(_)).then(|| name.to_owned());
     GetOptionFacts { volume, directories, trash_dir, client_op_version }
 }
 

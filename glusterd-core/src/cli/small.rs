@@ -10,12 +10,6 @@ use async_trait::async_trait;
 /// UUID_GET.
 pub struct UuidGet;
 
-impl UuidGet {
-    pub fn parse(_: &Dict) -> Result<UuidGet, Refusal> {
-        Ok(UuidGet)
-    }
-}
-
 #[async_trait]
 impl Operation for UuidGet {
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
@@ -26,12 +20,6 @@ impl Operation for UuidGet {
 
 /// UUID_RESET. Only a node that shares nothing with anyone may become another one.
 pub struct UuidReset;
-
-impl UuidReset {
-    pub fn parse(_: &Dict) -> Result<UuidReset, Refusal> {
-        Ok(UuidReset)
-    }
-}
 
 #[async_trait]
 impl Operation for UuidReset {

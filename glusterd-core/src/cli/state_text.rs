@@ -5,6 +5,7 @@
 
 use super::replication::StatusRow;
 use super::snapshot::taken_at;
+use super::stats::is_profiled;
 use crate::model::{Counts, DefragStatus, Kind, Peer, Transport, Volume, VolumeName};
 use crate::ops::{BrickStatus, NodeStatus, RebalanceState};
 use crate::options::all_of_volume;
@@ -12,7 +13,7 @@ use crate::rpc::Dict;
 use crate::store::View;
 use crate::supervise::{BITD, BrickWorker, QUOTAD, SCRUB, SELF_HEAL, SNAPD};
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 use uuid::Uuid;
 
 /// What this node's processes report.
@@ -82,7 +83,7 @@ fn volume(view: &View, n: usize, volume: &Volume, reports: &ProcessReports) -> S
     let none = NodeStatus::default();
     let status = reports.status.get(&volume.name).unwrap_or(&none);
     let mut text = String::new();
-    let mut put = |key: &str, value: &dyn std::fmt::Display| {
+    let mut put = |key: &str, value: &dyn Display| {
         writeln!(text, "Volume{n}.{key}: {value}").expect("a String takes any text");
     };
     put("name", &volume.name);
@@ -90,10 +91,10 @@ fn volume(view: &View, n: usize, volume: &Volume, reports: &ProcessReports) -> S
     put("type", &type_text(volume));
     put("transport_type", &transport_text(volume.transport));
     put("status", &volume.status.text());
-    put("profile_enabled", &u8::from(profiled(volume)));
+    put("profile_enabled", &u8::from(is_profiled(volume)));
     put("brickcount", &volume.bricks.len());
     for (i, brick) in volume.bricks.iter().enumerate() {
-        let mut put = |key: &str, value: &dyn std::fmt::Display| {
+        let mut put = |key: &str, value: &dyn Display| {
             put(&format!("Brick{}.{key}", i + 1), value);
         };
         put("path", &format_args!("{}:{}", brick.host, brick.path));
@@ -126,20 +127,18 @@ fn volume(view: &View, n: usize, volume: &Volume, reports: &ProcessReports) -> S
     text
 }
 
-type Put<'a> = dyn FnMut(&str, &dyn std::fmt::Display) + 'a;
+type Put<'a> = dyn FnMut(&str, &dyn Display) + 'a;
 
 fn brick_rows(row: &BrickStatus, put: &mut Put<'_>) {
     put("port", &row.port);
     put("rdma_port", &0);
     put("port_registered", &u8::from(row.online));
-    put(
-        "status",
-        &match (row.online, row.port) {
-            (true, _) => "Started",
-            (false, 0) => "Stopped",
-            (false, _) => "Starting",
-        },
-    );
+    let status = match (row.online, row.port) {
+        (true, _) => "Started",
+        (false, 0) => "Stopped",
+        (false, _) => "Starting",
+    };
+    put("status", &status);
     let (free, total) = row.detail.as_ref().map_or((0, 0), |detail| (detail.free, detail.total));
     put("spacefree", &format_args!("{free}Bytes"));
     put("spacetotal", &format_args!("{total}Bytes"));
@@ -161,9 +160,7 @@ fn client_rows(dict: &Dict, put: &mut Put<'_>) {
 
 fn snapshots(view: &View, volume: &Volume, put: &mut Put<'_>) {
     for (n, snapshot) in (1..).zip(view.snapshots_of(Some(volume.name.as_str()))) {
-        let mut put = |key: &str, value: &dyn std::fmt::Display| {
-            put(&format!("snapshot{n}.{key}"), value);
-        };
+        let mut put = |key: &str, value: &dyn Display| put(&format!("snapshot{n}.{key}"), value);
         put("name", &snapshot.name);
         put("id", &snapshot.id);
         put("time", &taken_at(snapshot));
@@ -286,11 +283,6 @@ fn services(view: &View, reports: &ProcessReports) -> String {
         format!("svc{n}.name: {}\nsvc{n}.online_status: {online}\n\n", service.name)
     };
     [&BITD, &SCRUB, &QUOTAD].into_iter().enumerate().map(row).collect()
-}
-
-fn profiled(volume: &Volume) -> bool {
-    let on = |key| volume.options.flag(key) == Some(true);
-    on("diagnostics.count-fop-hits") && on("diagnostics.latency-measurement")
 }
 
 fn type_text(volume: &Volume) -> &'static str {

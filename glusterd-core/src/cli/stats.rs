@@ -57,7 +57,7 @@ impl Stats {
     }
 
     fn check(&self, volume: &Volume) -> Result<(), Refusal> {
-        let on = COUNTERS.iter().all(|key| volume.options.flag(key) == Some(true));
+        let on = is_profiled(volume);
         let no = |text: String| Err(Refusal::staged(text));
         match self.form {
             StatsForm::Start if on => {
@@ -117,13 +117,7 @@ impl Stats {
         }
         Ok(())
     }
-}
 
-fn brick_ops_failed() -> Refusal {
-    Refusal::staged("Brick ops failed on localhost. Please check log file for details")
-}
-
-impl Stats {
     async fn plan(
         &self,
         cx: &PlanContext<'_>,
@@ -138,6 +132,14 @@ impl Stats {
         self.read(cx, volume, reply).await?;
         Ok(None)
     }
+}
+
+pub fn is_profiled(volume: &Volume) -> bool {
+    COUNTERS.iter().all(|key| volume.options.is_on(key))
+}
+
+fn brick_ops_failed() -> Refusal {
+    Refusal::staged("Brick ops failed on localhost. Please check log file for details")
 }
 
 #[async_trait]

@@ -83,17 +83,13 @@ impl VolumeStatus {
     /// The processes to show.
     fn shown<'v>(&self, volume: &'v Volume, brick: Option<usize>) -> Shown<'v> {
         let listed = |service: &&ServiceKind| (service.is_listed)(volume);
+        let all = || volume.bricks.iter().enumerate().collect();
         let (bricks, services) = match (self.service(), brick) {
             (Some(service), _) => (vec![], vec![service]),
             (None, Some(at)) => (vec![(0, &volume.bricks[at])], vec![]),
             // Only the plain table has rows of services.
-            (None, None) if self.has(flag::FORM) => {
-                (volume.bricks.iter().enumerate().collect(), vec![])
-            }
-            (None, None) => {
-                let services = SERVICES.into_iter().filter(listed).collect();
-                (volume.bricks.iter().enumerate().collect(), services)
-            }
+            (None, None) if self.has(flag::FORM) => (all(), vec![]),
+            (None, None) => (all(), SERVICES.into_iter().filter(listed).collect()),
         };
         Shown { bricks, services }
     }

@@ -31,12 +31,8 @@ impl Shown<'_> {
         for (index, brick) in &self.bricks {
             last = last.max(*index as i64);
             if let Some(node) = status.node(brick.node) {
-                add_brick(
-                    brick,
-                    node.brick(brick).unwrap_or(&BrickStatus::default()),
-                    *index,
-                    reply,
-                );
+                let row = node.brick(brick);
+                add_brick(brick, row.unwrap_or(&BrickStatus::default()), *index, reply);
                 count += 1;
             }
         }

@@ -64,7 +64,7 @@ impl Operation for StopVolume {
 
 /// A mount that `quota list` left would hang without its bricks.
 fn end_quota_mounts(cx: &PlanContext<'_>, volume: &Volume) -> Vec<(NodeId, NodeRequest)> {
-    if volume.options.flag("features.quota") != Some(true) {
+    if !volume.options.is_on("features.quota") {
         return vec![];
     }
     let end = ChangeQuota { volume: volume.name.to_string(), ask: QuotaStep::EndMounts };

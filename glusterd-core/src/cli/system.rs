@@ -3,7 +3,7 @@
 //!
 //! Facts: glusterd-geo-rep.c:2378-2600, :5195-5500 (v10.3). A node that is down is left out.
 
-use super::common::{COMMIT, CommandArgs, all_done, blamed};
+use super::common::{COMMIT, CommandArgs, all_done, blamed, done_here};
 use crate::model::Refusal;
 use crate::ops::{Access, Commit, NodeError, Operation, PlanContext, ReadSharedFile, RunProgram};
 use crate::rpc::Dict;
@@ -78,10 +78,8 @@ impl Operation for ReadSharedFile {
     }
 
     async fn run(&self, cx: &PlanContext<'_>, _: &mut Dict) -> Result<Option<Commit>, Refusal> {
-        let me = cx.view.me;
-        let file = cx.ask_here(self.clone()).await;
-        let file = file.map_err(|error| blamed(cx.view, me, &error, COMMIT))?;
-        let others = cx.alive().into_iter().filter(|node| *node != me).collect();
+        let file = done_here(cx, self.clone()).await?;
+        let others = cx.alive().into_iter().filter(|node| *node != cx.view.me).collect();
         all_done(cx.view, cx.ask_all(others, file).await, COMMIT)?;
         Ok(None)
     }

@@ -8,26 +8,21 @@ use crate::ops::{Commit, GetTrend, Operation, PlanContext};
 use crate::rpc::Dict;
 use async_trait::async_trait;
 
-pub static VOLUME_TREND: CommandRow = row!(0, "VOLUME_TREND", VolumeTrend);
+pub static VOLUME_TREND: CommandRow = row!(0, "VOLUME_TREND", GetTrend);
 /// Of the reply, in JSON.
 pub const TREND: &str = "trend";
 
-pub struct VolumeTrend {
-    volume: String,
-}
-
-impl VolumeTrend {
-    pub fn parse(dict: &Dict) -> Result<VolumeTrend, Refusal> {
-        Ok(VolumeTrend { volume: CommandArgs(dict).volname()? })
+impl GetTrend {
+    fn parse(dict: &Dict) -> Result<GetTrend, Refusal> {
+        Ok(GetTrend { volume: CommandArgs(dict).volname()? })
     }
 }
 
 #[async_trait]
-impl Operation for VolumeTrend {
+impl Operation for GetTrend {
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let volume = volume(cx.view, &self.volume)?;
-        let question = GetTrend { volume: self.volume.clone() };
-        let answers = cx.ask_all(holders(cx.view, volume), question).await;
+        let answers = cx.ask_all(holders(cx.view, volume), self.clone()).await;
         // A node that does not answer, or is of a former build, shows nothing.
         let found: Vec<BrickTrend> =
             answers.into_iter().filter_map(|(_, answer)| answer.ok()).flatten().collect();

@@ -3,7 +3,9 @@
 //! Facts: glusterd-log-ops.c, glusterd-volume-ops.c:1721-1850, 2554-2990; glusterd-brick-ops.c:2598
 //! (v10.3).
 
-use super::common::{self, CommandArgs, STAGING, all_done, answered, blamed, some_holders};
+use super::common::{
+    self, CommandArgs, STAGING, all_done, answered, done_here, some_holders, started,
+};
 use super::hosts::find_brick;
 use crate::model::{Brick, NodeId, Refusal};
 use crate::ops::{
@@ -33,11 +35,7 @@ impl Operation for LogRotate {
     }
 
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
-        let volume = common::volume(cx.view, &self.volume)?;
-        if !volume.is_started() {
-            let text = format!("Volume {} needs to be started before log rotate.", self.volume);
-            return Err(Refusal::staged(text));
-        }
+        let volume = started(cx.view, &self.volume, "needs to be started before log rotate.")?;
         let brick = match &self.brick {
             None => None,
             Some(text) => {
@@ -74,13 +72,9 @@ impl Operation for DumpState {
     }
 
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
-        let volume = common::volume(cx.view, &self.volume)?;
-        if !volume.is_started() {
-            let text = format!("Volume {} is not in the started state", self.volume);
-            return Err(Refusal::staged(text));
-        }
+        let volume = started(cx.view, &self.volume, "is not in the started state")?;
         let quotad = self.options.contains("quotad");
-        if quotad && volume.options.flag("features.quota") != Some(true) {
+        if quotad && !volume.options.is_on("features.quota") {
             let text = format!("Quota is not enabled on volume {}", self.volume);
             return Err(Refusal::staged(text));
         }
@@ -115,8 +109,7 @@ impl Operation for ClearLocks {
         if !volume.is_started() {
             return Err(Refusal::staged("Couldn't get port numbers of local bricks"));
         }
-        let summary = cx.ask_here(self.clone()).await;
-        let summary = summary.map_err(|error| blamed(cx.view, cx.view.me, &error, STAGING))?;
+        let summary = done_here(cx, self.clone()).await?;
         common::put_id(cx.view, &self.volume, reply);
         reply.set_str("lk-summary", summary);
         Ok(None)
@@ -145,10 +138,7 @@ impl Operation for Barrier {
     }
 
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
-        let volume = common::volume(cx.view, &self.volume)?;
-        if !volume.is_started() {
-            return Err(Refusal::staged(format!("Volume {} is not started", self.volume)));
-        }
+        let volume = started(cx.view, &self.volume, "is not started")?;
         let mut input = Dict::new();
         input.set_str("volname", volume.name.as_str());
         input.set_str("barrier", &self.value);
@@ -159,7 +149,7 @@ impl Operation for Barrier {
         let calls: Vec<(NodeId, CallBrick)> = reached.map(call).collect();
         answered(cx.ask_each(calls).await, "Failed to reconfigure barrier.")?;
         common::put_id(cx.view, &self.volume, reply);
-        let mut after = volume.as_ref().clone();
+        let mut after = volume.clone();
         after.options.set("features.barrier", &self.value);
         crate::options::refresh_op_versions(&mut after, cx.view.options());
         Ok(Some(Commit::next_version(after)))

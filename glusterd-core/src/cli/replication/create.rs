@@ -121,8 +121,8 @@ impl CreateSession {
         if found.secondary == *target {
             return Ok(ReplicationSession { remote_id, ..found.clone() });
         }
-        let NamedSession { primary, secondary } = &self.named;
         if !self.force {
+            let primary = &self.named.primary;
             let SecondaryVolume { host, volume, .. } = &found.secondary;
             return Err(Refusal::staged(format!(
                 "Session between {primary} and {host}:{volume} is already created! Cannot create with new \
@@ -131,10 +131,7 @@ impl CreateSession {
             )));
         }
         if found.state.is_active() {
-            return Err(Refusal::staged(format!(
-                "geo-replication session between {primary} & {secondary} is still active. Please stop the \
-                 session and retry."
-            )));
+            return Err(self.named.still_active());
         }
         Ok(ReplicationSession { secondary: target.clone(), remote_id, ..found.clone() })
     }
@@ -162,7 +159,7 @@ fn with_session(view: &View, volume: &Volume, session: ReplicationSession) -> Vo
         None => after.sessions.push(session),
     }
     for key in OPTIONS {
-        if after.options.flag(key) != Some(true) {
+        if !after.options.is_on(key) {
             after.options.set(key, "on");
         }
     }

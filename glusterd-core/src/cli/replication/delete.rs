@@ -25,11 +25,7 @@ impl Operation for DeleteSession {
         let session = self.named.find(volume)?;
         self.named.check_peers(cx.view, volume)?;
         if session.state.is_active() {
-            let NamedSession { primary, secondary } = &self.named;
-            return Err(Refusal::staged(format!(
-                "geo-replication session between {primary} & {secondary} is still active. Please stop the \
-                 session and retry."
-            )));
+            return Err(self.named.still_active());
         }
         if self.reset {
             // Before the change: a brick that forgot nothing would leave files out later.

@@ -97,6 +97,13 @@ impl NamedSession {
         ))
     }
 
+    fn still_active(&self) -> Refusal {
+        Refusal::staged(format!(
+            "geo-replication session between {} & {} is still active. Please stop the session and retry.",
+            self.primary, self.secondary
+        ))
+    }
+
     /// The session, if it is that user's.
     fn find<'v>(&self, volume: &'v Volume) -> Result<&'v ReplicationSession, Refusal> {
         let target = self.target()?;

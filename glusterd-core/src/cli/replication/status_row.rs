@@ -44,10 +44,6 @@ pub struct ShownTime {
 }
 
 impl ShownTime {
-    fn none() -> ShownTime {
-        ShownTime { local: NONE.to_owned(), utc: NONE.to_owned(), unix_time_s: None }
-    }
-
     /// 0 is none.
     fn of(unix_time_s: u64) -> ShownTime {
         const FORM: &str = "%Y-%m-%d %H:%M:%S";
@@ -58,7 +54,7 @@ impl ShownTime {
                 utc: time.format(FORM).to_string(),
                 unix_time_s: Some(unix_time_s),
             },
-            None => ShownTime::none(),
+            None => ShownTime { local: NONE.to_owned(), utc: NONE.to_owned(), unix_time_s: None },
         }
     }
 }
@@ -78,8 +74,7 @@ impl StatusRow {
         let (report, status) = (&worker.report, status(session, worker));
         let is_active = status == ACTIVE;
         let if_active = |text: &str| if is_active { text.to_owned() } else { NONE.to_owned() };
-        let time_if_active =
-            |time: u64| if is_active { ShownTime::of(time) } else { ShownTime::none() };
+        let time_if_active = |time: u64| ShownTime::of(if is_active { time } else { 0 });
         let checkpoint = SessionCheckpoint::of(session, worker);
         let counts = [report.entry, report.data, report.meta, report.failures];
         let has_node = is_active || status == "Passive";

@@ -2,7 +2,7 @@
 //!
 //! Facts: glusterd-snapshot.c:238-440, 1131-1480, 6874-7090 (v10.3).
 
-use super::EINVAL;
+use super::{EINVAL, named_volume};
 use crate::model::{Global, Refusal, Volume, boolean, errno};
 use crate::ops::{Access, Commit, Operation, PlanContext};
 use crate::rpc::Dict;
@@ -44,14 +44,10 @@ impl SnapshotLimits {
 
 /// SNAP, type 8.
 pub struct SnapshotConfig {
-    request: Dict,
+    pub request: Dict,
 }
 
 impl SnapshotConfig {
-    pub fn parse(dict: &Dict) -> SnapshotConfig {
-        SnapshotConfig { request: dict.clone() }
-    }
-
     fn is_set(&self) -> bool {
         self.request.int("config-command") == Some(CONFIG_SET)
     }
@@ -61,16 +57,9 @@ impl SnapshotConfig {
     }
 
     fn config(&self, view: &View) -> Result<Commit, Refusal> {
-        let volume = match self.request.str("volname") {
-            None => None,
-            Some(name) => {
-                let text = format!("Volume ({name}) does not exist.");
-                let missing = || Refusal::staged(text).with_errno(errno::NO_VOLUME);
-                Some(view.volume(name).ok_or_else(missing)?)
-            }
-        };
+        let volume = named_volume(view, self.request.str("volname"), (".", errno::NO_VOLUME))?;
         let (hard, soft) = (self.number(HARD), self.number(SOFT));
-        check_limits(view, volume.map(AsRef::as_ref), hard, soft)?;
+        check_limits(view, volume, hard, soft)?;
         let mut commit = Commit::default();
         let mut global = (*view.global).clone();
         if let (Some(volume), 1..) = (volume, hard) {
@@ -135,13 +124,7 @@ fn pool_limit(view: &View, key: &str, default: u64) -> u64 {
 /// SnapshotLimits of the pool and of one volume, or of all.
 fn show_config(view: &View, name: Option<&str>, reply: &mut Dict) -> Result<(), Refusal> {
     let (hard, soft) = (pool_limit(view, HARD, HARD_MAX), pool_limit(view, SOFT, SOFT_DEFAULT));
-    let one = match name {
-        None => None,
-        Some(name) => {
-            let missing = || Refusal::staged(format!("Volume ({name}) does not exist"));
-            Some(view.volume(name).ok_or_else(missing)?)
-        }
-    };
+    let one = named_volume(view, name, ("", errno::INTERNAL))?;
     let shown = view.volumes.values().filter(|v| one.is_none_or(|one| one.name == v.name));
     let mut count = 0u64;
     for volume in shown {

@@ -122,7 +122,7 @@ fn snapshot_volume(cx: &PlanContext<'_>, of: SnapshotOf, volume: &Volume, id: Vo
         }
     }
     let [_, user, password, _] = cx.fresh;
-    let is_active = cx.view.global.options.flag(ACTIVATE) == Some(true);
+    let is_active = cx.view.global.options.is_on(ACTIVATE);
     let name = VolumeName::parse(&id.0.simple().to_string()).expect("hexadecimal digits");
     Volume {
         name,
@@ -144,7 +144,7 @@ fn snapshot_volume(cx: &PlanContext<'_>, of: SnapshotOf, volume: &Volume, id: Vo
 fn surplus<'v>(view: &'v View, volume: &Volume) -> Option<&'v Arc<VolumeSnapshot>> {
     let known = view.snapshots_of(Some(volume.name.as_str()));
     let is_too_many = known.len() as u64 + 1 > SnapshotLimits::of(view, volume).soft;
-    let deletes = view.global.options.flag(AUTO_DELETE) == Some(true);
+    let deletes = view.global.options.is_on(AUTO_DELETE);
     known.first().copied().filter(|_| deletes && is_too_many)
 }
 
@@ -181,7 +181,7 @@ fn fill_in(reply: &mut Dict, view: &View, snapshot: &VolumeSnapshot) {
     }
     let Some(origin) = view.volumes.get(parent) else { return };
     let known = view.snapshots_of(Some(parent.as_str())).len() as u64;
-    let deletes = view.global.options.flag(AUTO_DELETE) == Some(true);
+    let deletes = view.global.options.is_on(AUTO_DELETE);
     if !deletes && known >= SnapshotLimits::of(view, origin).soft {
         reply.set_int("soft-limit-reach", 1u32);
     }

@@ -3,7 +3,7 @@
 //! Facts: glusterd-snapshot.c:4200-4470, 6050-6120 (v10.3); keys as recorded.
 
 use super::config::SnapshotLimits;
-use super::{check_volume, find};
+use super::{find, named_volume};
 use crate::model::{Refusal, VolumeSnapshot, errno};
 use crate::ops::{Commit, Operation, PlanContext};
 use crate::rpc::Dict;
@@ -14,19 +14,13 @@ use std::sync::Arc;
 
 /// SNAP, type 6, and type 2 without a name.
 pub struct ListSnapshots {
-    volume: Option<String>,
-}
-
-impl ListSnapshots {
-    pub fn parse(dict: &Dict) -> ListSnapshots {
-        ListSnapshots { volume: dict.str("volname").map(str::to_owned) }
-    }
+    pub volume: Option<String>,
 }
 
 #[async_trait]
 impl Operation for ListSnapshots {
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
-        check_volume(cx.view, self.volume.as_deref(), errno::NO_VOLUME)?;
+        named_volume(cx.view, self.volume.as_deref(), ("", errno::NO_VOLUME))?;
         let snapshots = cx.view.snapshots_of(self.volume.as_deref());
         for (number, snapshot) in (1..).zip(&snapshots) {
             reply.set_str(format!("snapname{number}"), snapshot.name.as_str());
@@ -38,15 +32,8 @@ impl Operation for ListSnapshots {
 
 /// SNAP, type 10.
 pub struct SnapshotInfo {
-    name: Option<String>,
-    volume: Option<String>,
-}
-
-impl SnapshotInfo {
-    pub fn parse(dict: &Dict) -> SnapshotInfo {
-        let text = |key: &str| dict.str(key).map(str::to_owned);
-        SnapshotInfo { name: text("snapname"), volume: text("volname") }
-    }
+    pub name: Option<String>,
+    pub volume: Option<String>,
 }
 
 /// How many more can be taken of a volume.
@@ -95,7 +82,7 @@ fn describe(
 impl Operation for SnapshotInfo {
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let (view, volume) = (cx.view, self.volume.as_deref());
-        check_volume(view, volume, errno::INTERNAL)?;
+        named_volume(view, volume, ("", errno::INTERNAL))?;
         let snapshots: Vec<&Arc<VolumeSnapshot>> = match &self.name {
             Some(name) => {
                 vec![find(view, name, "").map_err(|no| no.with_errno(errno::INTERNAL))?]

@@ -16,7 +16,7 @@ pub use config::{SNAPSHOT_SETTINGS, SnapshotLimits};
 pub use lists::taken_at;
 
 use super::common::CommandArgs;
-use crate::model::{Refusal, VolumeSnapshot, errno};
+use crate::model::{Refusal, Volume, VolumeSnapshot, errno};
 use crate::ops::Operation;
 use crate::rpc::Dict;
 use crate::store::View;
@@ -46,6 +46,7 @@ pub fn parse(dict: &Dict) -> Result<Box<dyn Operation>, Refusal> {
     let form: Result<u32, Refusal> = args.number("type", "Command type not found");
     let name = || args.text("snapname", "Failed to get snapname");
     let has_name = dict.contains("snapname");
+    let volume = dict.str("volname").map(str::to_owned);
     let change = |change| -> Result<Box<dyn Operation>, Refusal> {
         Ok(Box::new(ChangeSnapshot { name: name()?, change }))
     };
@@ -55,11 +56,11 @@ pub fn parse(dict: &Dict) -> Result<Box<dyn Operation>, Refusal> {
         form::RESTORE => Box::new(restore::RestoreSnapshot { name: name()? }),
         form::ACTIVATE => change(SnapshotChange::Activate { force: args.force() })?,
         form::DEACTIVATE => change(SnapshotChange::Deactivate)?,
-        form::DELETE | form::LIST => Box::new(lists::ListSnapshots::parse(dict)),
-        form::STATUS => Box::new(status::SnapshotStatus::parse(dict)),
-        form::CONFIG => Box::new(config::SnapshotConfig::parse(dict)),
+        form::DELETE | form::LIST => Box::new(lists::ListSnapshots { volume }),
+        form::STATUS => Box::new(status::SnapshotStatus { name: name().ok(), volume }),
+        form::CONFIG => Box::new(config::SnapshotConfig { request: dict.clone() }),
         form::CLONE => Box::new(clone::CloneSnapshot::parse(dict)?),
-        form::INFO => Box::new(lists::SnapshotInfo::parse(dict)),
+        form::INFO => Box::new(lists::SnapshotInfo { name: name().ok(), volume }),
         _ => return Err(Refusal::staged("Operation failed")),
     })
 }
@@ -71,12 +72,14 @@ fn find<'v>(view: &'v View, name: &str, end: &str) -> Result<&'v Arc<VolumeSnaps
     view.snapshots.get(name).ok_or_else(missing)
 }
 
-/// `errno` differs among commands that list.
-fn check_volume(view: &View, name: Option<&str>, errno: i32) -> Result<(), Refusal> {
-    match name {
-        Some(name) if view.volume(name).is_none() => {
-            Err(Refusal::staged(format!("Volume ({name}) does not exist")).with_errno(errno))
-        }
-        _ => Ok(()),
-    }
+/// The volume, if one is named. `end` as of [`find`]; `errno` differs among commands too.
+fn named_volume<'v>(
+    view: &'v View,
+    name: Option<&str>,
+    (end, errno): (&str, i32),
+) -> Result<Option<&'v Volume>, Refusal> {
+    let Some(name) = name else { return Ok(None) };
+    let text = || format!("Volume ({name}) does not exist{end}");
+    let missing = || Refusal::staged(text()).with_errno(errno);
+    Ok(Some(&**view.volume(name).ok_or_else(missing)?))
 }

@@ -2,7 +2,7 @@
 //!
 //! Facts: glusterd-snapshot.c:7350-7900 (v10.3); keys as recorded.
 
-use super::{check_volume, find};
+use super::{find, named_volume};
 use crate::cli::common::{PoolStatus, holders};
 use crate::model::{Brick, Refusal, VolumeSnapshot, errno};
 use crate::ops::{BrickSpace, Commit, GetSnapshotSpace, Operation, PlanContext};
@@ -11,15 +11,8 @@ use async_trait::async_trait;
 
 /// SNAP, type 7.
 pub struct SnapshotStatus {
-    name: Option<String>,
-    volume: Option<String>,
-}
-
-impl SnapshotStatus {
-    pub fn parse(dict: &Dict) -> SnapshotStatus {
-        let text = |key: &str| dict.str(key).map(str::to_owned);
-        SnapshotStatus { name: text("snapname"), volume: text("volname") }
-    }
+    pub name: Option<String>,
+    pub volume: Option<String>,
 }
 
 /// The CLI ends the line with what comes, and wants the end of line with it.
@@ -82,7 +75,7 @@ impl Operation for SnapshotStatus {
             describe(cx, find(cx.view, name, "")?, reply).await?;
             return Ok(None);
         }
-        check_volume(cx.view, self.volume.as_deref(), errno::NO_VOLUME)?;
+        named_volume(cx.view, self.volume.as_deref(), ("", errno::NO_VOLUME))?;
         let snapshots = cx.view.snapshots_of(self.volume.as_deref());
         for (number, snapshot) in snapshots.iter().enumerate() {
             reply.set_str(format!("status.snap{number}.snapname"), snapshot.name.as_str());
