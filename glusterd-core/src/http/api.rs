@@ -11,7 +11,7 @@ mod diagnostics;
 mod document;
 mod heal_files;
 mod input;
-mod model;
+pub(super) mod model;
 mod nodes;
 mod options;
 mod pool;

@@ -2,7 +2,7 @@
 
 use super::looks::LookGate;
 use super::replacement::AwaitedSince;
-use crate::health::{HealthView, Sampler};
+use crate::health::{HealthView, PoolHealth, Sampler};
 use crate::serve::Commands;
 use crate::store::Store;
 use crate::supervise::Supervisor;
@@ -21,4 +21,11 @@ pub struct HttpContext {
     pub commands: Arc<Commands>,
     pub looks: Arc<LookGate>,
     pub awaited: Arc<AwaitedSince>,
+}
+
+impl HttpContext {
+    /// The findings, with what this node alone can know.
+    pub fn pool_health(&self) -> PoolHealth {
+        self.health.now((self.trouble)())
+    }
 }

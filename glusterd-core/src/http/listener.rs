@@ -72,10 +72,7 @@ async fn accept_all(
                 continue;
             }
         };
-        let tls = match certificate.current().await {
-            Ok(tls) => tls,
-            Err(()) => continue,
-        };
+        let Ok(tls) = certificate.current().await else { continue };
         let Ok(here) = stream.local_addr() else { continue };
         let other_end = by_loopback(peer, here);
         let source = CallerGroup::of(&ConnectionPeer::Tcp(peer), other_end);

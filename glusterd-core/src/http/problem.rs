@@ -14,6 +14,9 @@ use utoipa::{IntoResponses, ToSchema};
 /// Seconds after which something may be possible that is not now.
 const RETRY_S: &str = "5";
 
+/// What a call answers with, unless it has headers or a status of its own.
+pub type JsonResult<T> = Result<Json<T>, Problem>;
+
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct Problem {
     #[serde(skip)]
@@ -25,6 +28,16 @@ pub struct Problem {
 impl Problem {
     pub fn new(status: StatusCode, error: impl Into<String>) -> Problem {
         Problem { status, error: error.into() }
+    }
+
+    /// The request cannot be understood.
+    pub fn malformed(error: impl Into<String>) -> Problem {
+        Problem::new(StatusCode::BAD_REQUEST, error)
+    }
+
+    /// The request is understood, and cannot be carried out.
+    pub fn conflict(error: impl Into<String>) -> Problem {
+        Problem::new(StatusCode::CONFLICT, error)
     }
 
     pub fn no_token() -> Problem {

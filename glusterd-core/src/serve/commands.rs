@@ -1,8 +1,8 @@
 //! Runs commands for whoever gives them, by the socket, the network or HTTP, and counts what became of them.
 
 use super::precondition::{IfUnchanged, VolumeTag};
-use crate::cli::{CommandRow, ROWS};
-use crate::model::{Refusal, SCHEDULE, VolumeName};
+use crate::cli::{CommandRow, ROWS, snapshot_form};
+use crate::model::{Refusal, SCHEDULE, VolumeName, daemon_port};
 use crate::ops::{Engine, Operation};
 use crate::rpc::Dict;
 use crate::rpc::cli::CliProc;
@@ -52,7 +52,7 @@ pub struct GivenCommand {
     /// What follows `gluster`, for logs and the history.
     pub words: String,
     row: &'static CommandRow,
-    pub request: Dict,
+    request: Dict,
     /// Only while the volume is as it was.
     unchanged: Option<(VolumeName, VolumeTag)>,
 }
@@ -94,6 +94,38 @@ impl GivenCommand {
             self.request.set_str(key, value.to_string());
         }
         self
+    }
+
+    /// 'peer probe'.
+    pub fn probing(host: &str) -> GivenCommand {
+        let pairs = [("hostname", host), ("port", &daemon_port().to_string())];
+        GivenCommand::new(CliProc::PROBE, format!("peer probe {host}"), &pairs)
+    }
+
+    /// 'peer detach'.
+    pub fn detaching(host: &str, force: bool) -> GivenCommand {
+        let pairs = [("hostname", host), ("port", &daemon_port().to_string())];
+        GivenCommand::new(CliProc::DEPROBE, format!("peer detach {host}"), &pairs).forced(force)
+    }
+
+    /// `volume VERB NAME`.
+    pub fn of_volume(procedure: CliProc, verb: &str, name: &str) -> GivenCommand {
+        GivenCommand::new(procedure, format!("volume {verb} {name}"), &[("volname", name)])
+    }
+
+    /// 'snapshot config'. `key` as the request has it, `typed` what stands before the value on the command line.
+    pub fn snapshot_config(key: &str, typed: &str, value: &str) -> GivenCommand {
+        let words = format!("snapshot config {typed} {value}");
+        let given =
+            GivenCommand::new(CliProc::SNAP, words, &[("config-command", "1"), (key, value)]);
+        given.with("type", snapshot_form::CONFIG)
+    }
+
+    /// Of a command that has 'force' as its last word, and as the first bit of `flags`.
+    pub fn forced(mut self, force: bool) -> GivenCommand {
+        self.words += if force { " force" } else { "" };
+        self.request.set_str("cmd-str", &self.words);
+        self.with("flags", u8::from(force))
     }
 
     /// Refused unless the volume is as it was still.

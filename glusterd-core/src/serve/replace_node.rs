@@ -4,8 +4,7 @@
 //! the view each time, so nothing has to be remembered.
 
 use super::commands::{Commands, GivenCommand};
-use crate::model::{Brick, Kind, Layout, NodeId, Refusal, Volume, VolumeSnapshot, daemon_port};
-use crate::rpc::cli::CliProc;
+use crate::model::{Brick, Kind, Layout, NodeId, Refusal, Volume, VolumeSnapshot};
 use crate::store::View;
 use crate::store::history::ChangeAuthor;
 use serde::{Deserialize, Serialize};
@@ -70,7 +69,7 @@ fn member(view: &View, name: &str) -> Option<NodeId> {
 /// Pure. No steps are left when the old node is gone.
 fn plan(view: &View, old: &str, new: &str) -> Result<ReplacementPlan, Refusal> {
     let no = |text: String| Err(Refusal::staged(text));
-    let port = daemon_port().to_string();
+
     let (from, to) = (member(view, old), member(view, new));
     let Some(from) = from else {
         return match to {
@@ -84,11 +83,7 @@ fn plan(view: &View, old: &str, new: &str) -> Result<ReplacementPlan, Refusal> {
     if from == view.me {
         return no(format!("{old} is this node: give the command on another one"));
     }
-    let mut steps = Vec::new();
-    if to.is_none() {
-        let pairs = [("hostname", new), ("port", &port)];
-        steps.push(GivenCommand::new(CliProc::PROBE, format!("peer probe {new}"), &pairs));
-    }
+    let mut steps = Vec::from_iter(to.is_none().then(|| GivenCommand::probing(new)));
     for volume in view.volumes.values() {
         for (_, brick) in volume.local_bricks(from) {
             if volume.layout.kind == Kind::Distribute {
@@ -117,11 +112,7 @@ fn plan(view: &View, old: &str, new: &str) -> Result<ReplacementPlan, Refusal> {
         }
     }
     let obstacle = obstacle(view, old, from);
-    if obstacle.is_none() {
-        let pairs = [("hostname", old), ("port", &port), ("flags", "1")];
-        let words = format!("peer detach {old} force");
-        steps.push(GivenCommand::new(CliProc::DEPROBE, words, &pairs));
-    }
+    steps.extend(obstacle.is_none().then(|| GivenCommand::detaching(old, true)));
     Ok(ReplacementPlan { steps, obstacle })
 }
 

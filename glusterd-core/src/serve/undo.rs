@@ -60,13 +60,10 @@ impl Commands {
         for (number, step) in steps.iter().enumerate().filter(|_| yes) {
             let command = format!("{} (undo {revision})", step.words);
             let author = ChangeAuthor { command, ..author.clone() };
-            let done = self.give(&author, step).await;
-            if let Err(refusal) = done {
-                let before = commands[..number].join(", ");
-                let before = if number == 0 {
-                    "Nothing was changed".to_owned()
-                } else {
-                    format!("Done before it: {before}")
+            if let Err(refusal) = self.give(&author, step).await {
+                let before = match number {
+                    0 => "Nothing was changed".to_owned(),
+                    _ => format!("Done before it: {}", commands[..number].join(", ")),
                 };
                 return Err(no(format!("'{}': {}. {before}", step.words, refusal.text)));
             }
@@ -124,7 +121,7 @@ fn step(view: &View, difference: &Difference) -> Result<GivenCommand, Refusal> {
             match of_snapshots {
                 Some((_, word, default)) => {
                     let value = before.as_deref().unwrap_or(default);
-                    Ok(snapshot_config(key, word, value))
+                    Ok(GivenCommand::snapshot_config(key, word, value))
                 }
                 None => option(ALL, key, before.as_deref()),
             }
@@ -186,21 +183,16 @@ fn volume(view: &View, difference: &Difference) -> Result<GivenCommand, Refusal>
     if found.start_epoch > 0 || found.bricks.iter().any(|brick| brick.mount.is_some()) {
         return Err(no(format!("{name} may hold files: 'gluster volume delete' takes it away")));
     }
-    Ok(GivenCommand::new(
-        CliProc::DELETE_VOLUME,
-        format!("volume delete {name}"),
-        &[("volname", name)],
-    ))
+    Ok(GivenCommand::of_volume(CliProc::DELETE_VOLUME, "delete", name))
 }
 
 fn status(view: &View, difference: &Difference) -> Result<GivenCommand, Refusal> {
     let name = difference.volume.as_str();
     let found = view.volume(name).ok_or_else(|| gone(name))?;
     is_as_left(Some(found.status.text()), name, "the status", &difference.after)?;
-    let pairs = [("volname", name), ("flags", "0")];
     Ok(match found.is_started() {
-        true => GivenCommand::new(CliProc::STOP_VOLUME, format!("volume stop {name}"), &pairs),
-        false => GivenCommand::new(CliProc::START_VOLUME, format!("volume start {name}"), &pairs),
+        true => GivenCommand::of_volume(CliProc::STOP_VOLUME, "stop", name).forced(false),
+        false => GivenCommand::of_volume(CliProc::START_VOLUME, "start", name).forced(false),
     })
 }
 
@@ -209,13 +201,6 @@ fn option(name: &str, key: &str, before: Option<&str>) -> Result<GivenCommand, R
         Some(value) => Ok(GivenCommand::with_option(name, key, value)),
         None => GivenCommand::without_option(name, key),
     }
-}
-
-/// `key` as the request has it, `word` as one types it.
-fn snapshot_config(key: &str, word: &str, value: &str) -> GivenCommand {
-    const CONFIG: &str = "8";
-    let pairs = [("type", CONFIG), ("config-command", "1"), (key, value)];
-    GivenCommand::new(CliProc::SNAP, format!("snapshot config {word} {value}"), &pairs)
 }
 
 #[cfg(test)]

@@ -1,21 +1,23 @@
 //! What handlers share: a volume is found, changed if it is as it was read, and shown with its ETag.
 
-use super::input::{By, IfMatch, Named};
+use super::input::{IfMatch, Named};
 use super::model::ShownVolume;
+use crate::cli::CommandRow;
 use crate::http::access::Caller;
 use crate::http::context::HttpContext;
-use crate::http::problem::Problem;
+use crate::http::problem::{JsonResult, Problem};
 use crate::model::{Volume, VolumeName};
 use crate::rpc::Dict;
 use crate::serve::{GivenCommand, VolumeTag};
 use crate::store::history::{ALL, ChangeAuthor};
 use axum::Json;
-use axum::extract::FromRequestParts;
+use axum::extract::{ConnectInfo, FromRequestParts};
 use axum::http::header::{ETAG, LOCATION};
 use axum::http::request::Parts;
 use axum::http::{HeaderName, StatusCode};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use utoipa::IntoResponses;
 use utoipa::openapi::{ContentBuilder, HeaderBuilder, Ref, RefOr, ResponseBuilder};
@@ -23,12 +25,14 @@ use uuid::Uuid;
 
 pub type Tagged<T> = ([(HeaderName, String); 1], Json<T>);
 
+pub type VolumeResult = Result<Tagged<ShownVolume>, Problem>;
+
 pub fn with_tag<T>(volume: &Volume, answer: T) -> Tagged<T> {
     ([(ETAG, format!("\"{}\"", VolumeTag::of(volume)))], Json(answer))
 }
 
 /// The volume as it is now.
-pub fn shown(context: &HttpContext, name: &VolumeName) -> Result<Tagged<ShownVolume>, Problem> {
+pub fn shown(context: &HttpContext, name: &VolumeName) -> VolumeResult {
     let volume = find(context, name)?;
     Ok(with_tag(&volume, ShownVolume::of(&volume)))
 }
@@ -57,30 +61,78 @@ pub fn find(context: &HttpContext, name: &VolumeName) -> Result<Arc<Volume>, Pro
     view.volumes.get(name).cloned().ok_or_else(|| Problem::no_volume(name.as_str()))
 }
 
-/// The volume that a request changes.
-#[derive(Clone)]
-pub struct VolumeToChange {
+/// The pool, for a request that changes it.
+pub struct PoolToChange {
     pub context: HttpContext,
+    /// Who asks, without a command yet.
+    pub author: ChangeAuthor,
+}
+
+impl FromRequestParts<HttpContext> for PoolToChange {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, context: &HttpContext) -> Result<Self, Problem> {
+        let name = parts.extensions.get::<Caller>().and_then(|caller| caller.name.clone());
+        let peer = parts.extensions.get::<ConnectInfo<SocketAddr>>();
+        let author = ChangeAuthor {
+            name: name.unwrap_or_default(),
+            address: peer.map(|peer| peer.0.to_string()).unwrap_or_default(),
+            command: String::new(),
+        };
+        Ok(PoolToChange { context: context.clone(), author })
+    }
+}
+
+impl PoolToChange {
+    /// Runs a command; returns its reply.
+    pub async fn give(&self, given: &GivenCommand) -> Result<Dict, Problem> {
+        Ok(self.context.commands.give(&self.author, given).await?)
+    }
+
+    /// Runs commands in order until one is refused; the problem then names those that were done.
+    pub async fn give_each(&self, commands: Vec<GivenCommand>) -> Result<(), Problem> {
+        let mut done: Vec<String> = Vec::new();
+        for given in commands {
+            match self.give(&given).await {
+                Ok(_) => done.push(given.words),
+                Err(problem) if done.is_empty() => return Err(problem),
+                Err(Problem { status, error }) => {
+                    // Other statuses would promise that nothing was changed.
+                    let is_unknown = status == StatusCode::GATEWAY_TIMEOUT;
+                    let status = if is_unknown { status } else { StatusCode::CONFLICT };
+                    let error = format!("{error} Done before it: {}", done.join(", "));
+                    return Err(Problem { status, error });
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The volume that a request changes.
+pub struct VolumeToChange {
+    pub pool: PoolToChange,
     pub name: VolumeName,
     pub tag: Option<VolumeTag>,
-    author: ChangeAuthor,
 }
 
 impl FromRequestParts<HttpContext> for VolumeToChange {
     type Rejection = Problem;
 
-    async fn from_request_parts(
-        parts: &mut Parts,
-        context: &HttpContext,
-    ) -> Result<VolumeToChange, Problem> {
+    async fn from_request_parts(parts: &mut Parts, context: &HttpContext) -> Result<Self, Problem> {
         let Named(name) = Named::from_request_parts(parts, context).await?;
         let IfMatch(tag) = IfMatch::from_request_parts(parts, context).await?;
-        let By(author) = By::from_request_parts(parts, context).await?;
-        Ok(VolumeToChange { context: context.clone(), name, tag, author })
+        let pool = PoolToChange::from_request_parts(parts, context).await?;
+        Ok(VolumeToChange { pool, name, tag })
     }
 }
 
 impl VolumeToChange {
+    /// As it is now.
+    pub fn find(&self) -> Result<Arc<Volume>, Problem> {
+        find(&self.pool.context, &self.name)
+    }
+
     fn guarded(&self, given: GivenCommand) -> GivenCommand {
         match self.tag {
             Some(tag) => given.if_unchanged(self.name.clone(), tag),
@@ -88,88 +140,78 @@ impl VolumeToChange {
         }
     }
 
-    /// Runs a command, if the volume is as it was read; returns its reply.
+    /// Runs a command, if the volume is there and as it was read; returns its reply.
     pub async fn give(&self, given: GivenCommand) -> Result<Dict, Problem> {
-        Ok(self.context.commands.give(&self.author, &self.guarded(given)).await?)
+        self.find()?;
+        self.pool.give(&self.guarded(given)).await
     }
 
     /// Runs commands in order. The ETag guards the first alone, because that one changes the volume.
     pub async fn give_each(&self, commands: Vec<GivenCommand>) -> Result<(), Problem> {
         if self.name.as_str() != ALL {
-            find(&self.context, &self.name)?;
+            self.find()?;
         }
         let mut rest = commands.into_iter();
         let first = rest.next().map(|given| self.guarded(given));
-        give_each(&self.context, &self.author, first.into_iter().chain(rest).collect()).await
+        self.pool.give_each(first.into_iter().chain(rest).collect()).await
     }
 
     /// Runs a command, and shows the volume as it is then.
-    pub async fn change(&self, given: GivenCommand) -> Result<Tagged<ShownVolume>, Problem> {
-        find(&self.context, &self.name)?;
+    pub async fn change(&self, given: GivenCommand) -> VolumeResult {
         self.give(given).await?;
-        shown(&self.context, &self.name)
+        shown(&self.pool.context, &self.name)
     }
 }
 
-/// Runs commands in order until one is refused; the problem then names those that were done.
-pub async fn give_each(
-    context: &HttpContext,
-    author: &ChangeAuthor,
-    commands: Vec<GivenCommand>,
-) -> Result<(), Problem> {
-    let mut done: Vec<String> = Vec::new();
-    for given in commands {
-        match context.commands.give(author, &given).await.map_err(Problem::from) {
-            Ok(_) => done.push(given.words),
-            Err(problem) if done.is_empty() => return Err(problem),
-            Err(Problem { status, error }) => {
-                // Other statuses would promise that nothing was changed.
-                let is_unknown = status == StatusCode::GATEWAY_TIMEOUT;
-                let status = if is_unknown { status } else { StatusCode::CONFLICT };
-                return Err(Problem::new(
-                    status,
-                    format!("{error} Done before it: {}", done.join(", ")),
-                ));
-            }
-        }
-    }
-    Ok(())
+/// The pool, for a request that asks other nodes or reads much.
+pub struct PoolToRead {
+    pub context: HttpContext,
+    pub caller: Caller,
 }
 
-/// The volume that a request asks about.
-pub struct VolumeToRead {
-    pub volume: Arc<Volume>,
-    context: HttpContext,
-    caller: Caller,
-}
-
-impl FromRequestParts<HttpContext> for VolumeToRead {
+impl FromRequestParts<HttpContext> for PoolToRead {
     type Rejection = Problem;
 
-    async fn from_request_parts(
-        parts: &mut Parts,
-        context: &HttpContext,
-    ) -> Result<VolumeToRead, Problem> {
-        let Named(name) = Named::from_request_parts(parts, context).await?;
+    async fn from_request_parts(parts: &mut Parts, context: &HttpContext) -> Result<Self, Problem> {
         let caller = parts.extensions.get::<Caller>().expect("access is checked first").clone();
-        Ok(VolumeToRead { volume: find(context, &name)?, context: context.clone(), caller })
+        Ok(PoolToRead { context: context.clone(), caller })
     }
 }
 
-impl VolumeToRead {
+impl PoolToRead {
     /// Runs a command that changes nothing, when it is the caller's turn; returns its reply.
     pub async fn look(&self, given: &GivenCommand) -> Result<Dict, Problem> {
         let _turn = self.context.looks.turn(&self.caller).await;
         Ok(self.context.commands.look(given).await?)
     }
+}
 
-    /// Runs a command of our own whose reply has JSON under `key`.
+/// The volume that a request asks about.
+pub struct VolumeToRead {
+    pub pool: PoolToRead,
+    pub volume: Arc<Volume>,
+}
+
+impl FromRequestParts<HttpContext> for VolumeToRead {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, context: &HttpContext) -> Result<Self, Problem> {
+        let Named(name) = Named::from_request_parts(parts, context).await?;
+        let pool = PoolToRead::from_request_parts(parts, context).await?;
+        Ok(VolumeToRead { pool, volume: find(context, &name)? })
+    }
+}
+
+impl VolumeToRead {
+    /// Runs a command of our own on the volume, whose reply has JSON under `key`.
     pub async fn look_json<T: DeserializeOwned>(
         &self,
-        given: &GivenCommand,
+        row: &'static CommandRow,
+        words: String,
         key: &str,
-    ) -> Result<Json<T>, Problem> {
-        let read = serde_json::from_str(self.look(given).await?.str(key).unwrap_or_default());
+    ) -> JsonResult<T> {
+        let given = GivenCommand::own(row, words, &[("volname", self.volume.name.as_str())]);
+        let read = serde_json::from_str(self.pool.look(&given).await?.str(key).unwrap_or_default());
         read.map(Json)
             .map_err(|error| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
     }

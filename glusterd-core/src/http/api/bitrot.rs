@@ -1,10 +1,9 @@
 //! Bitrot detection: bricks sign their files, and scrubbers compare the files with the signatures.
 
-use super::answers::{Tagged, VolumeAnswer, VolumeToChange, VolumeToRead, shown};
+use super::answers::{VolumeAnswer, VolumeResult, VolumeToChange, VolumeToRead, shown};
 use super::input::{Body, Bounded, IfMatch, WithToken, word};
-use super::model::ShownVolume;
 use crate::cli::bitrot_form as form;
-use crate::http::problem::{Problem, Problems};
+use crate::http::problem::{JsonResult, Problems};
 use crate::model::VolumeName;
 use crate::rpc::cli::CliProc;
 use crate::serve::GivenCommand;
@@ -36,8 +35,8 @@ pub struct ScrubReport {
 #[utoipa::path(get, path = "/volumes/{name}/bitrot", tag = "bitrot", operation_id = "scrub_status",
     params(("name" = String, Path)), security(("token" = [])),
     responses((status = 200, body = Vec<ScrubReport>), Problems))]
-pub async fn status(_: WithToken, read: VolumeToRead) -> Result<Json<Vec<ScrubReport>>, Problem> {
-    let reply = read.look(&given(&read.volume.name, form::STATUS, "scrub status")).await?;
+pub async fn status(_: WithToken, read: VolumeToRead) -> JsonResult<Vec<ScrubReport>> {
+    let reply = read.pool.look(&given(&read.volume.name, form::STATUS, "scrub status")).await?;
     let report = |node: usize| {
         let text = |key: &str| reply.str(&format!("{key}-{node}")).map(str::to_owned);
         let number = |key: &str| reply.int::<u64>(&format!("{key}-{node}")).unwrap_or(0);
@@ -78,7 +77,7 @@ pub struct BitrotSwitch {
 pub async fn switch(
     volume: VolumeToChange,
     Body(BitrotSwitch { action }): Body<BitrotSwitch>,
-) -> Result<Tagged<ShownVolume>, Problem> {
+) -> VolumeResult {
     let name = &volume.name;
     let scrub = |form, how| given(name, form, &format!("scrub {how}")).with("scrub-value", how);
     let command = match action {
@@ -126,20 +125,13 @@ pub struct BitrotSettings {
 #[utoipa::path(patch, path = "/volumes/{name}/bitrot", tag = "bitrot", operation_id = "configure_bitrot",
     params(("name" = String, Path), IfMatch), request_body = BitrotSettings,
     responses(VolumeAnswer, Problems))]
-pub async fn configure(
-    volume: VolumeToChange,
-    Body(wanted): Body<BitrotSettings>,
-) -> Result<Tagged<ShownVolume>, Problem> {
+pub async fn configure(volume: VolumeToChange, Body(wanted): Body<BitrotSettings>) -> VolumeResult {
     let seconds = wanted.signing_seconds.map(|seconds| seconds.to_string());
     let threads = wanted.signer_threads.map(|threads| threads.to_string());
+    let frequency = wanted.scrub_frequency.map(word);
     let rows = [
         (form::THROTTLE, "scrub-throttle", "scrub-throttle-value", wanted.scrub_throttle.map(word)),
-        (
-            form::FREQUENCY,
-            "scrub-frequency",
-            "scrub-frequency-value",
-            wanted.scrub_frequency.map(word),
-        ),
+        (form::FREQUENCY, "scrub-frequency", "scrub-frequency-value", frequency),
         (form::SIGNING_TIME, "signing-time", "expiry-time", seconds),
         (form::SIGNER_THREADS, "signer-threads", "signer-threads", threads),
     ];
@@ -147,5 +139,5 @@ pub async fn configure(
         value.map(|value| given(&volume.name, form, &format!("{verb} {value}")).with(key, value))
     });
     volume.give_each(commands.collect()).await?;
-    shown(&volume.context, &volume.name)
+    shown(&volume.pool.context, &volume.name)
 }

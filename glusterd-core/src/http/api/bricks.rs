@@ -1,11 +1,11 @@
 //! The bricks of a volume: how they are, and other ones in their place.
 
-use super::answers::{Tagged, VolumeAnswer, VolumeToChange, VolumeToRead};
+use super::answers::{VolumeAnswer, VolumeResult, VolumeToChange, VolumeToRead};
 use super::input::{Body, IfMatch};
-use super::model::{BrickName, BrickState, ShownVolume, joined};
+use super::model::{BrickName, BrickState, joined};
 use crate::cli::{TREND, VOLUME_TREND, status_flag};
 use crate::health::BrickTrend;
-use crate::http::problem::{Problem, Problems};
+use crate::http::problem::{JsonResult, Problems};
 use crate::model::Brick;
 use crate::rpc::cli::CliProc;
 use crate::serve::GivenCommand;
@@ -20,10 +20,10 @@ const HEAL_COUNT: u32 = 8;
 #[utoipa::path(get, path = "/volumes/{name}/status", tag = "bricks", operation_id = "brick_status",
     params(("name" = String, Path)),
     responses((status = 200, body = Vec<BrickState>), Problems))]
-pub async fn status(read: VolumeToRead) -> Result<Json<Vec<BrickState>>, Problem> {
+pub async fn status(read: VolumeToRead) -> JsonResult<Vec<BrickState>> {
     let volume = &read.volume;
     let given = GivenCommand::on_volume(CliProc::STATUS_VOLUME, "status", &volume.name, "detail");
-    let reply = read.look(&given.with("cmd", status_flag::DETAIL)).await?;
+    let reply = read.pool.look(&given.with("cmd", status_flag::DETAIL)).await?;
     let state = |(at, brick): (usize, &Brick)| {
         let number = |field: &str| reply.int::<i64>(&format!("brick{at}.{field}"));
         let counted = |field: &str| number(field).and_then(|value| u64::try_from(value).ok());
@@ -44,11 +44,8 @@ pub async fn status(read: VolumeToRead) -> Result<Json<Vec<BrickState>>, Problem
 #[utoipa::path(get, path = "/volumes/{name}/trend", tag = "bricks", operation_id = "brick_trend",
     params(("name" = String, Path)),
     responses((status = 200, body = Vec<BrickTrend>), Problems))]
-pub async fn trend(read: VolumeToRead) -> Result<Json<Vec<BrickTrend>>, Problem> {
-    let name = read.volume.name.as_str();
-    let given =
-        GivenCommand::own(&VOLUME_TREND, format!("volume trend {name}"), &[("volname", name)]);
-    read.look_json(&given, TREND).await
+pub async fn trend(read: VolumeToRead) -> JsonResult<Vec<BrickTrend>> {
+    read.look_json(&VOLUME_TREND, format!("volume trend {}", read.volume.name), TREND).await
 }
 
 /// What other copies of a brick lack.
@@ -64,15 +61,10 @@ pub struct HealBacklog {
 #[utoipa::path(get, path = "/volumes/{name}/heal", tag = "bricks", operation_id = "heal_backlog",
     params(("name" = String, Path)),
     responses((status = 200, body = Vec<HealBacklog>), Problems))]
-pub async fn backlog(read: VolumeToRead) -> Result<Json<Vec<HealBacklog>>, Problem> {
-    let volume = &read.volume;
-    let given = GivenCommand::on_volume(
-        CliProc::HEAL_VOLUME,
-        "heal",
-        &volume.name,
-        "statistics heal-count",
-    );
-    let reply = read.look(&given.with("heal-op", HEAL_COUNT)).await?;
+pub async fn backlog(read: VolumeToRead) -> JsonResult<Vec<HealBacklog>> {
+    let (volume, words) = (&read.volume, "statistics heal-count");
+    let given = GivenCommand::on_volume(CliProc::HEAL_VOLUME, "heal", &volume.name, words);
+    let reply = read.pool.look(&given.with("heal-op", HEAL_COUNT)).await?;
     let row = |(at, brick): (usize, &Brick)| HealBacklog {
         host: brick.host.clone(),
         path: brick.path.clone(),
@@ -100,10 +92,7 @@ pub struct MoreBricks {
     params(("name" = String, Path), IfMatch),
     request_body = MoreBricks,
     responses(VolumeAnswer, Problems))]
-pub async fn add(
-    volume: VolumeToChange,
-    Body(more): Body<MoreBricks>,
-) -> Result<Tagged<ShownVolume>, Problem> {
+pub async fn add(volume: VolumeToChange, Body(more): Body<MoreBricks>) -> VolumeResult {
     let name = &volume.name;
     let all = joined(&more.bricks);
     let count = more.bricks.len().to_string();
@@ -111,11 +100,8 @@ pub async fn add(
     let pairs = [("volname", name.as_str()), ("count", &count), ("bricks", &all), ("force", force)];
     let replica = more.replica.map(|count| format!(" replica {count}")).unwrap_or_default();
     let words = format!("volume add-brick {name}{replica} {all}");
-    let mut given = GivenCommand::new(CliProc::ADD_BRICK, words, &pairs);
-    if let Some(count) = more.replica {
-        given.request.set_int("replica-count", count);
-    }
-    volume.change(given).await
+    let given = GivenCommand::new(CliProc::ADD_BRICK, words, &pairs);
+    volume.change(given.with_some("replica-count", more.replica)).await
 }
 
 #[derive(Debug, Deserialize, ToSchema)]
@@ -132,13 +118,8 @@ pub struct OtherBrick {
     params(("name" = String, Path), IfMatch),
     request_body = OtherBrick,
     responses(VolumeAnswer, Problems))]
-pub async fn replace(
-    volume: VolumeToChange,
-    Body(other): Body<OtherBrick>,
-) -> Result<Tagged<ShownVolume>, Problem> {
-    let OtherBrick { old, new } = other;
-    let given = GivenCommand::replacing(volume.name.as_str(), &old.0, &new.0);
-    volume.change(given).await
+pub async fn replace(volume: VolumeToChange, Body(other): Body<OtherBrick>) -> VolumeResult {
+    volume.change(GivenCommand::replacing(volume.name.as_str(), &other.old.0, &other.new.0)).await
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, ToSchema)]
@@ -169,7 +150,7 @@ pub struct BrickOnOtherDisk {
 pub async fn reset(
     volume: VolumeToChange,
     Body(BrickOnOtherDisk { brick, action, force }): Body<BrickOnOtherDisk>,
-) -> Result<Tagged<ShownVolume>, Problem> {
+) -> VolumeResult {
     let (name, brick) = (&volume.name, brick.0.as_str());
     let (operation, tail) = match action {
         DiskExchange::Start => ("GF_RESET_OP_START", "start".to_owned()),
@@ -178,13 +159,8 @@ pub async fn reset(
         }
         DiskExchange::Commit => ("GF_RESET_OP_COMMIT", format!("{brick} commit")),
     };
-    let pairs = [
-        ("volname", name.as_str()),
-        ("operation", operation),
-        ("src-brick", brick),
-        ("dst-brick", brick),
-    ];
-    let words = format!("volume reset-brick {name} {brick} {tail}");
-    let given = GivenCommand::new(CliProc::RESET_BRICK, words, &pairs);
-    volume.change(given).await
+    let words = format!("{brick} {tail}");
+    let given = GivenCommand::on_volume(CliProc::RESET_BRICK, "reset-brick", name, &words);
+    let given = given.with("operation", operation).with("src-brick", brick);
+    volume.change(given.with("dst-brick", brick)).await
 }

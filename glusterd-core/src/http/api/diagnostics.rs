@@ -1,10 +1,9 @@
 //! Running bricks: their clients and inner tables, their logs, state dumps, locks and barrier.
 
-use super::answers::{Tagged, VolumeAnswer, VolumeToChange, VolumeToRead, find};
+use super::answers::{VolumeAnswer, VolumeResult, VolumeToChange, VolumeToRead};
 use super::input::{Body, Enabled, FilePath, IfMatch, QueryPart, WithToken, word};
-use super::model::ShownVolume;
 use crate::cli::status_flag as flag;
-use crate::http::problem::{Problem, Problems};
+use crate::http::problem::{JsonResult, Problem, Problems};
 use crate::rpc::Dict;
 use crate::rpc::cli::CliProc;
 use crate::serve::GivenCommand;
@@ -15,7 +14,7 @@ use utoipa::{IntoParams, ToSchema};
 
 async fn status(read: &VolumeToRead, form: &str, flag: u32) -> Result<Dict, Problem> {
     let given = GivenCommand::on_volume(CliProc::STATUS_VOLUME, "status", &read.volume.name, form);
-    read.look(&given.with("cmd", flag)).await
+    read.pool.look(&given.with("cmd", flag)).await
 }
 
 /// One connection to a brick.
@@ -36,7 +35,7 @@ pub struct BrickConnection {
 #[utoipa::path(get, path = "/volumes/{name}/clients", tag = "diagnostics", operation_id = "list_clients",
     params(("name" = String, Path)),
     responses((status = 200, body = Vec<BrickConnection>), Problems))]
-pub async fn clients(read: VolumeToRead) -> Result<Json<Vec<BrickConnection>>, Problem> {
+pub async fn clients(read: VolumeToRead) -> JsonResult<Vec<BrickConnection>> {
     let reply = status(&read, "clients", flag::CLIENTS).await?;
     let mut found = Vec::new();
     for (index, brick) in read.volume.bricks.iter().enumerate() {
@@ -89,7 +88,7 @@ pub async fn internals(
     _: WithToken,
     QueryPart(TableQuery { table }): QueryPart<TableQuery>,
     read: VolumeToRead,
-) -> Result<Json<Vec<BrickInternals>>, Problem> {
+) -> JsonResult<Vec<BrickInternals>> {
     let flag = match table {
         BrickTable::Mem => flag::MEM,
         BrickTable::Inode => flag::INODE,
@@ -110,14 +109,14 @@ pub async fn internals(
 /// Have all bricks begin new logs, as 'gluster volume log ... rotate'
 #[utoipa::path(post, path = "/volumes/{name}/rotate-logs", tag = "diagnostics", operation_id = "rotate_logs",
     params(("name" = String, Path), IfMatch), responses(VolumeAnswer, Problems))]
-pub async fn rotate_logs(volume: VolumeToChange) -> Result<Tagged<ShownVolume>, Problem> {
+pub async fn rotate_logs(volume: VolumeToChange) -> VolumeResult {
     volume.change(GivenCommand::on_volume(CliProc::LOG_ROTATE, "log", &volume.name, "rotate")).await
 }
 
 /// Have all bricks write their state into files on their nodes, as 'gluster volume statedump'
 #[utoipa::path(post, path = "/volumes/{name}/statedump", tag = "diagnostics", operation_id = "dump_state",
     params(("name" = String, Path), IfMatch), responses(VolumeAnswer, Problems))]
-pub async fn dump_state(volume: VolumeToChange) -> Result<Tagged<ShownVolume>, Problem> {
+pub async fn dump_state(volume: VolumeToChange) -> VolumeResult {
     let given =
         GivenCommand::on_volume(CliProc::STATEDUMP_VOLUME, "statedump", &volume.name, "all");
     volume.change(given.with("options", "all ").with("option_cnt", 1)).await
@@ -127,10 +126,7 @@ pub async fn dump_state(volume: VolumeToChange) -> Result<Tagged<ShownVolume>, P
 #[utoipa::path(post, path = "/volumes/{name}/barrier", tag = "diagnostics", operation_id = "switch_barrier",
     params(("name" = String, Path), IfMatch), request_body = Enabled,
     responses(VolumeAnswer, Problems))]
-pub async fn barrier(
-    volume: VolumeToChange,
-    Body(wanted): Body<Enabled>,
-) -> Result<Tagged<ShownVolume>, Problem> {
+pub async fn barrier(volume: VolumeToChange, Body(wanted): Body<Enabled>) -> VolumeResult {
     let verb = wanted.verb();
     let given = GivenCommand::on_volume(CliProc::BARRIER_VOLUME, "barrier", &volume.name, verb);
     volume.change(given.with("barrier", verb)).await
@@ -169,20 +165,16 @@ pub struct LocksToClear {
 pub async fn clear_locks(
     volume: VolumeToChange,
     Body(LocksToClear { path, state, kind, only }): Body<LocksToClear>,
-) -> Result<Json<Vec<String>>, Problem> {
-    find(&volume.context, &volume.name)?;
+) -> JsonResult<Vec<String>> {
+    volume.find()?;
     let (state, kind) = (word(state), word(kind));
     let words = format!("{path} kind {state} {kind} {}", only.as_deref().unwrap_or_default());
-    let given = GivenCommand::on_volume(
-        CliProc::CLRLOCKS_VOLUME,
-        "clear-locks",
-        &volume.name,
-        words.trim_end(),
-    )
-    .with("path", path.inside_volume()?)
-    .with("kind", state)
-    .with("type", kind)
-    .with_some("opts", only);
+    let (name, words) = (&volume.name, words.trim_end());
+    let given = GivenCommand::on_volume(CliProc::CLRLOCKS_VOLUME, "clear-locks", name, words)
+        .with("path", path.inside_volume()?)
+        .with("kind", state)
+        .with("type", kind)
+        .with_some("opts", only);
     let reply = volume.give(given).await?;
     Ok(Json(reply.str("lk-summary").unwrap_or_default().lines().map(str::to_owned).collect()))
 }

@@ -1,14 +1,13 @@
 //! The files that wait to be healed, and the choice of a copy where copies contradict each other.
 
-use super::answers::{Tagged, VolumeAnswer, VolumeToChange, VolumeToRead};
+use super::answers::{VolumeAnswer, VolumeResult, VolumeToChange, VolumeToRead};
 use super::input::{Body, FilePath, IfMatch, QueryPart, WithToken, word};
-use super::model::{BrickName, ShownVolume};
+use super::model::BrickName;
 use crate::cli::{HEAL_TOOL, OUTPUT};
-use crate::http::problem::{Problem, Problems};
+use crate::http::problem::{JsonResult, Problem, Problems};
 use crate::model::VolumeName;
 use crate::serve::GivenCommand;
 use axum::Json;
-use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use uuid::Uuid;
@@ -32,7 +31,7 @@ pub struct HealFilesQuery {
     split_brain: bool,
 }
 
-#[derive(Debug, PartialEq, Serialize, ToSchema)]
+#[derive(Debug, Default, PartialEq, Serialize, ToSchema)]
 pub struct FilesToHeal {
     brick: String,
     /// A brick that is not connected lists nothing.
@@ -49,23 +48,19 @@ pub async fn list(
     _: WithToken,
     QueryPart(query): QueryPart<HealFilesQuery>,
     read: VolumeToRead,
-) -> Result<Json<Vec<FilesToHeal>>, Problem> {
+) -> JsonResult<Vec<FilesToHeal>> {
     let command = match query.split_brain {
         true => given(&read.volume.name, "info split-brain", &["split-brain-info"]),
         false => given(&read.volume.name, "info", &[]),
     };
-    Ok(Json(parse(read.look(&command).await?.str(OUTPUT).unwrap_or_default())))
+    Ok(Json(parse(read.pool.look(&command).await?.str(OUTPUT).unwrap_or_default())))
 }
 
 fn parse(text: &str) -> Vec<FilesToHeal> {
     let mut bricks = Vec::new();
     for line in text.lines() {
         if let Some(brick) = line.strip_prefix("Brick ") {
-            bricks.push(FilesToHeal {
-                brick: brick.to_owned(),
-                connected: false,
-                files: Vec::new(),
-            });
+            bricks.push(FilesToHeal { brick: brick.to_owned(), ..FilesToHeal::default() });
         }
         let Some(brick) = bricks.last_mut() else { continue };
         brick.connected |= line == "Status: Connected";
@@ -103,10 +98,10 @@ pub struct SplitBrainChoice {
 pub async fn resolve(
     volume: VolumeToChange,
     Body(SplitBrainChoice { file, keep, brick }): Body<SplitBrainChoice>,
-) -> Result<Tagged<ShownVolume>, Problem> {
+) -> VolumeResult {
     if brick.is_some() != (keep == KeptCopy::SourceBrick) {
         let text = "'source-brick' needs a brick, and the other choices take none";
-        return Err(Problem::new(StatusCode::CONFLICT, text));
+        return Err(Problem::conflict(text));
     }
     let (keep, file) = (word(keep), file_argument(file)?);
     let mut arguments = vec![keep.as_str()];
@@ -122,7 +117,7 @@ fn file_argument(file: String) -> Result<String, Problem> {
     if let Some(id) = id.and_then(|id| Uuid::try_parse(id).ok()) {
         return Ok(format!("gfid:{id}"));
     }
-    let path = FilePath::try_from(file).map_err(|why| Problem::new(StatusCode::CONFLICT, why))?;
+    let path = FilePath::try_from(file).map_err(Problem::conflict)?;
     path.inside_volume().map(str::to_owned)
 }
 

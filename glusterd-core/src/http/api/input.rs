@@ -4,9 +4,8 @@ use crate::http::access::Caller;
 use crate::http::problem::Problem;
 use crate::model::VolumeName;
 use crate::serve::VolumeTag;
-use crate::store::history::ChangeAuthor;
-use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
-use axum::extract::{ConnectInfo, FromRequest, FromRequestParts, Json, Path, Query, Request};
+use axum::extract::rejection::JsonRejection;
+use axum::extract::{FromRequest, FromRequestParts, Json, Path, Query, Request};
 use axum::http::StatusCode;
 use axum::http::header::IF_MATCH;
 use axum::http::request::Parts;
@@ -14,7 +13,6 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::num::NonZeroU16;
 use std::ops::Bound;
 use utoipa::openapi::Required;
@@ -76,9 +74,7 @@ impl FilePath {
     /// Commands append the path to a mount point or a brick, which `..` would leave; a NUL would cut it short.
     pub fn inside_volume(&self) -> Result<&str, Problem> {
         match self.0.contains('\0') || self.0.split('/').any(|name| name == "..") {
-            true => {
-                Err(Problem::new(StatusCode::CONFLICT, "A path has neither '..' nor NUL in it"))
-            }
+            true => Err(Problem::conflict("A path has neither '..' nor NUL in it")),
             false => Ok(&self.0),
         }
     }
@@ -166,26 +162,19 @@ pub fn most(limit: Option<NonZeroU16>) -> usize {
     limit.map_or(usize::MAX, |limit| limit.get().into())
 }
 
-/// Who asks, without a command yet.
-pub struct By(pub ChangeAuthor);
-
 impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Body<T> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, state: &S) -> Result<Body<T>, Problem> {
-        match Json::<T>::from_request(request, state).await {
-            Ok(Json(body)) => Ok(Body(body)),
-            Err(error) => Err(of_body(&error)),
-        }
+        Json::from_request(request, state).await.map(|Json(body)| Body(body)).map_err(of_body)
     }
 }
 
-fn of_body(error: &JsonRejection) -> Problem {
-    let status = match error.status() {
-        StatusCode::PAYLOAD_TOO_LARGE => StatusCode::PAYLOAD_TOO_LARGE,
-        _ => StatusCode::BAD_REQUEST,
-    };
-    Problem::new(status, error.body_text())
+fn of_body(error: JsonRejection) -> Problem {
+    match error.status() {
+        status @ StatusCode::PAYLOAD_TOO_LARGE => Problem::new(status, error.body_text()),
+        _ => Problem::malformed(error.body_text()),
+    }
 }
 
 impl<S: Send + Sync> FromRequestParts<S> for Named {
@@ -202,8 +191,7 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for Part<T>
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Part<T>, Problem> {
         let found = Path::<T>::from_request_parts(parts, state).await;
-        let wrong = |error: PathRejection| Problem::new(StatusCode::BAD_REQUEST, error.body_text());
-        found.map(|Path(part)| Part(part)).map_err(wrong)
+        found.map(|Path(part)| Part(part)).map_err(|error| Problem::malformed(error.body_text()))
     }
 }
 
@@ -212,9 +200,8 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for QueryPart<T> {
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<QueryPart<T>, Problem> {
         let found = Query::<T>::from_request_parts(parts, state).await;
-        let wrong =
-            |error: QueryRejection| Problem::new(StatusCode::BAD_REQUEST, error.body_text());
-        found.map(|Query(asked)| QueryPart(asked)).map_err(wrong)
+        let Query(asked) = found.map_err(|error| Problem::malformed(error.body_text()))?;
+        Ok(QueryPart(asked))
     }
 }
 
@@ -240,21 +227,6 @@ impl<S: Send + Sync> FromRequestParts<S> for IfMatch {
         // People leave the quotes out, and mean the same.
         let tag = VolumeTag::parse(text.trim_matches('"'));
         let wrong = "If-Match is the ETag of a volume, as in \"7-0123abcd\", or *";
-        let tag = tag.ok_or_else(|| Problem::new(StatusCode::BAD_REQUEST, wrong))?;
-        Ok(IfMatch(Some(tag)))
-    }
-}
-
-impl<S: Send + Sync> FromRequestParts<S> for By {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<By, Problem> {
-        let name = parts.extensions.get::<Caller>().and_then(|caller| caller.name.clone());
-        let peer = parts.extensions.get::<ConnectInfo<SocketAddr>>();
-        Ok(By(ChangeAuthor {
-            name: name.unwrap_or_default(),
-            address: peer.map(|peer| peer.0.to_string()).unwrap_or_default(),
-            command: String::new(),
-        }))
+        Ok(IfMatch(Some(tag.ok_or_else(|| Problem::malformed(wrong))?)))
     }
 }

@@ -181,11 +181,7 @@ impl ShownVolume {
             name: volume.name.to_string(),
             id: volume.id.0,
             status: volume.status.text(),
-            kind: match volume.layout.kind {
-                Kind::Distribute => "distribute",
-                Kind::Replicate => "replicate",
-                Kind::Disperse => "disperse",
-            },
+            kind: layout_word(volume.layout.kind),
             subvolume_bricks: volume.layout.leaf(),
             arbiters: volume.layout.arbiter,
             redundancy: volume.layout.redundancy,
@@ -204,15 +200,29 @@ impl TaskInfo {
         Some(TaskInfo {
             id: task.id,
             volume: volume.name.to_string(),
-            kind: match task.kind {
-                TaskKind::Rebalance => "rebalance",
-                TaskKind::FixLayout => "fix-layout",
-                TaskKind::RemoveBrick => "remove-brick",
-            },
+            kind: task_word(task.kind),
             status: word(task.status),
             bricks: task.bricks.clone(),
             awaits_commit: task.is_open_removal(),
         })
+    }
+}
+
+/// Here and in the labels of figures.
+pub fn layout_word(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Distribute => "distribute",
+        Kind::Replicate => "replicate",
+        Kind::Disperse => "disperse",
+    }
+}
+
+/// Here and in the labels of figures.
+pub fn task_word(kind: TaskKind) -> &'static str {
+    match kind {
+        TaskKind::Rebalance => "rebalance",
+        TaskKind::FixLayout => "fix-layout",
+        TaskKind::RemoveBrick => "remove-brick",
     }
 }
 

@@ -1,12 +1,11 @@
 //! The members of the pool.
 
+use super::answers::PoolToChange;
 use super::changes::HowToChange;
-use super::input::{Body, By, Confirmation, Part, QueryPart};
+use super::input::{Body, Confirmation, Part, QueryPart};
 use super::model::{NodeInfoRow, nodes};
 use crate::http::context::HttpContext;
-use crate::http::problem::{Problem, Problems};
-use crate::model::daemon_port;
-use crate::rpc::cli::CliProc;
+use crate::http::problem::{JsonResult, Problems};
 use crate::serve::GivenCommand;
 use crate::serve::replace_node::NodeReplacement;
 use axum::Json;
@@ -32,16 +31,9 @@ pub struct NewNode {
 /// Take a node into the pool, as 'gluster peer probe'
 #[utoipa::path(post, path = "/nodes", tag = "nodes", operation_id = "add_node", request_body = NewNode,
     responses((status = 200, body = Vec<NodeInfoRow>), Problems))]
-pub async fn probe(
-    State(context): State<HttpContext>,
-    By(author): By,
-    Body(new): Body<NewNode>,
-) -> Result<Json<Vec<NodeInfoRow>>, Problem> {
-    let pairs = [("hostname", &*new.host), ("port", &*daemon_port().to_string())];
-    let words = format!("peer probe {}", new.host);
-    let given = GivenCommand::new(CliProc::PROBE, words, &pairs);
-    context.commands.give(&author, &given).await?;
-    Ok(Json(nodes(&context.store.view())))
+pub async fn probe(pool: PoolToChange, Body(new): Body<NewNode>) -> JsonResult<Vec<NodeInfoRow>> {
+    pool.give(&GivenCommand::probing(&new.host)).await?;
+    Ok(Json(nodes(&pool.context.store.view())))
 }
 
 #[derive(Debug, Deserialize, ToSchema)]
@@ -57,13 +49,12 @@ pub struct OtherName {
     params(("name" = String, Path)), request_body = OtherName,
     responses((status = 200, body = Vec<NodeInfoRow>), Problems))]
 pub async fn rename(
-    State(context): State<HttpContext>,
+    pool: PoolToChange,
     Part(name): Part<String>,
-    By(author): By,
     Body(other): Body<OtherName>,
-) -> Result<Json<Vec<NodeInfoRow>>, Problem> {
-    context.commands.rename_node(&author, &name, &other.name, true).await?;
-    Ok(Json(nodes(&context.store.view())))
+) -> JsonResult<Vec<NodeInfoRow>> {
+    pool.context.commands.rename_node(&pool.author, &name, &other.name, true).await?;
+    Ok(Json(nodes(&pool.context.store.view())))
 }
 
 /// How far one node has come in another one's place.
@@ -87,18 +78,17 @@ pub struct NodeExchange {
     params(("name" = String, Path), Confirmation), request_body = OtherName,
     responses((status = 200, body = NodeExchange), Problems))]
 pub async fn replace(
-    State(context): State<HttpContext>,
+    pool: PoolToChange,
     Part(old): Part<String>,
     QueryPart(how): QueryPart<Confirmation>,
-    By(author): By,
     Body(new): Body<OtherName>,
-) -> Result<Json<NodeExchange>, Problem> {
-    let commands = &context.commands;
-    let mut now = commands.replace_node(&author, &old, &new.name, false).await?;
-    let findings = context.health.now((context.trouble)()).findings;
+) -> JsonResult<NodeExchange> {
+    let (commands, context) = (&pool.context.commands, &pool.context);
+    let mut now = commands.replace_node(&pool.author, &old, &new.name, false).await?;
+    let findings = context.pool_health().findings;
     let mut awaited = context.awaited.unhealed(&now.awaited, &findings);
     if how.yes && awaited.is_empty() && !now.left.is_empty() {
-        now = commands.replace_node(&author, &old, &new.name, true).await?;
+        now = commands.replace_node(&pool.author, &old, &new.name, true).await?;
         awaited = context.awaited.unhealed(&now.awaited, &findings);
     }
     let NodeReplacement { done, left, obstacle, .. } = now;
@@ -110,14 +100,10 @@ pub async fn replace(
     params(("name" = String, Path), HowToChange),
     responses((status = 200, body = Vec<NodeInfoRow>), Problems))]
 pub async fn detach(
-    State(context): State<HttpContext>,
+    pool: PoolToChange,
     Part(name): Part<String>,
     QueryPart(how): QueryPart<HowToChange>,
-    By(author): By,
-) -> Result<Json<Vec<NodeInfoRow>>, Problem> {
-    let (flags, tail) = how.flags();
-    let pairs = [("hostname", &*name), ("port", &*daemon_port().to_string()), ("flags", flags)];
-    let given = GivenCommand::new(CliProc::DEPROBE, format!("peer detach {name}{tail}"), &pairs);
-    context.commands.give(&author, &given).await?;
-    Ok(Json(nodes(&context.store.view())))
+) -> JsonResult<Vec<NodeInfoRow>> {
+    pool.give(&GivenCommand::detaching(&name, how.force)).await?;
+    Ok(Json(nodes(&pool.context.store.view())))
 }

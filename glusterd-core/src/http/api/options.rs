@@ -1,18 +1,15 @@
 //! Options of volumes: what they are, set and taken away.
 
-use super::answers::{Tagged, VolumeToChange, find, with_tag};
+use super::answers::{PoolToRead, Tagged, VolumeToChange, find, with_tag};
 use super::input::{Body, IfMatch, Named};
-use crate::http::access::Caller;
-use crate::http::context::HttpContext;
-use crate::http::problem::{Problem, Problems};
+use crate::http::problem::{JsonResult, Problem, Problems};
 use crate::model::Refusal;
 use crate::rpc::cli::CliProc;
 use crate::serve::GivenCommand;
 use crate::store::history::ALL;
-use axum::extract::State;
+use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use axum::{Extension, Json};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
@@ -35,20 +32,14 @@ pub struct OptionValue {
 #[utoipa::path(get, path = "/volumes/{name}/options", tag = "volumes", operation_id = "get_options",
     params(("name" = String, Path)),
     responses((status = 200, body = Vec<OptionValue>), Problems))]
-pub async fn list(
-    State(context): State<HttpContext>,
-    Extension(caller): Extension<Caller>,
-    Named(name): Named,
-) -> Result<Json<Vec<OptionValue>>, Problem> {
+pub async fn list(pool: PoolToRead, Named(name): Named) -> JsonResult<Vec<OptionValue>> {
     let set = match name.as_str() {
-        ALL => context.store.view().global.options.clone(),
-        _ => find(&context, &name)?.options.clone(),
+        ALL => pool.context.store.view().global.options.clone(),
+        _ => find(&pool.context, &name)?.options.clone(),
     };
     let words = format!("volume get {name} all");
     let pairs = [("volname", name.as_str()), ("key", "all")];
-    let _turn = context.looks.turn(&caller).await;
-    let reply =
-        context.commands.look(&GivenCommand::new(CliProc::GET_VOL_OPT, words, &pairs)).await?;
+    let reply = pool.look(&GivenCommand::new(CliProc::GET_VOL_OPT, words, &pairs)).await?;
     let option = |number: usize| {
         let name = reply.str(&format!("key{number}"))?.to_owned();
         let value = reply.str(&format!("value{number}"));
@@ -71,10 +62,10 @@ pub async fn change(
     volume: VolumeToChange,
     Body(options): Body<BTreeMap<String, Option<String>>>,
 ) -> Result<Response, Problem> {
-    let VolumeToChange { context, name, .. } = volume.clone();
+    let (context, name) = (&volume.pool.context, &volume.name);
     let is_all = name.as_str() == ALL;
     if !is_all {
-        find(&context, &name)?;
+        volume.find()?;
     } else if volume.tag.is_some() {
         let text = "What volumes have in common has no ETag: leave If-Match out";
         return Err(Problem::new(StatusCode::PRECONDITION_FAILED, text));
@@ -85,7 +76,7 @@ pub async fn change(
         let now: BTreeMap<_, _> = context.store.view().global.options.iter().map(own).collect();
         return Ok(Json(now).into_response());
     }
-    let volume = find(&context, &name)?;
+    let volume = volume.find()?;
     let now: Tagged<BTreeMap<_, _>> = with_tag(&volume, volume.options.iter().map(own).collect());
     Ok(now.into_response())
 }
@@ -105,12 +96,10 @@ fn changes(
         let pairs: String = set.iter().map(|(key, value)| format!(" {key} {value}")).collect();
         let words = format!("volume set {name}{pairs}");
         let mut given = GivenCommand::new(CliProc::SET_VOLUME, words, &[("volname", name)]);
-        for (number, (key, value)) in set.iter().enumerate() {
-            given.request.set_str(format!("key{}", number + 1), key);
-            given.request.set_str(format!("value{}", number + 1), value);
+        for (number, (key, value)) in (1..).zip(&set) {
+            given = given.with(&format!("key{number}"), key).with(&format!("value{number}"), value);
         }
-        given.request.set_int("count", 2 * set.len() as u64);
-        commands.push(given);
+        commands.push(given.with("count", 2 * set.len()));
     }
     for key in options.iter().filter(|(_, value)| value.is_none()).map(|(key, _)| key) {
         commands.push(GivenCommand::without_option(name, key)?);

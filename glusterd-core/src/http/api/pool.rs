@@ -1,17 +1,17 @@
 //! The pool as a whole: health, history, the coordination service and NFS-Ganesha.
 
-use super::input::{Body, By, Confirmation, Enabled, Part, QueryPart, most};
+use super::answers::{PoolToChange, PoolToRead};
+use super::input::{Body, Confirmation, Enabled, Part, QueryPart, most};
 use crate::health::PoolHealth;
-use crate::http::access::Caller;
 use crate::http::context::HttpContext;
-use crate::http::problem::{Problem, Problems};
+use crate::http::problem::{JsonResult, Problem, Problems};
 use crate::rpc::cli::CliProc;
 use crate::serve::GivenCommand;
 use crate::serve::undo::Undone;
 use crate::store::history::HistoryEntry;
+use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use axum::{Extension, Json};
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU16;
 use utoipa::{IntoParams, ToSchema};
@@ -20,7 +20,7 @@ use utoipa::{IntoParams, ToSchema};
 #[utoipa::path(get, path = "/health", tag = "pool", operation_id = "pool_health",
     responses((status = 200, body = PoolHealth), Problems))]
 pub async fn health(State(context): State<HttpContext>) -> Json<PoolHealth> {
-    Json(context.health.now((context.trouble)()))
+    Json(context.pool_health())
 }
 
 /// The largest number that every reader of JSON has exactly.
@@ -43,15 +43,14 @@ pub struct WhichHistory {
 #[utoipa::path(get, path = "/history", tag = "pool", operation_id = "list_history", params(WhichHistory),
     responses((status = 200, body = Vec<HistoryEntry>), Problems))]
 pub async fn history(
-    State(context): State<HttpContext>,
-    Extension(caller): Extension<Caller>,
+    pool: PoolToRead,
     QueryPart(asked): QueryPart<WhichHistory>,
-) -> Result<Json<Vec<HistoryEntry>>, Problem> {
+) -> JsonResult<Vec<HistoryEntry>> {
     if asked.before.is_some_and(|before| before > REVISION_MAX) {
-        return Err(Problem::new(StatusCode::BAD_REQUEST, "'before' is no revision"));
+        return Err(Problem::malformed("'before' is no revision"));
     }
-    let _turn = context.looks.turn(&caller).await;
-    let found = context.commands.history(asked.volume.as_deref()).await?.into_iter();
+    let _turn = pool.context.looks.turn(&pool.caller).await;
+    let found = pool.context.commands.history(asked.volume.as_deref()).await?.into_iter();
     let is_wanted =
         |entry: &HistoryEntry| asked.before.is_none_or(|before| entry.revision < before);
     Ok(Json(found.filter(is_wanted).take(most(asked.limit)).collect()))
@@ -62,12 +61,11 @@ pub async fn history(
     params(("revision" = u64, Path, maximum = 9007199254740991i64, description = "As the history shows it"), Confirmation),
     responses((status = 200, body = Undone), Problems))]
 pub async fn undo(
-    State(context): State<HttpContext>,
+    pool: PoolToChange,
     Part(revision): Part<u64>,
     QueryPart(how): QueryPart<Confirmation>,
-    By(author): By,
-) -> Result<Json<Undone>, Problem> {
-    Ok(Json(context.commands.undo(&author, revision, how.yes).await?))
+) -> JsonResult<Undone> {
+    Ok(Json(pool.context.commands.undo(&pool.author, revision, how.yes).await?))
 }
 
 /// A server that keeps the configuration.
@@ -109,13 +107,11 @@ pub async fn coordination(State(context): State<HttpContext>) -> Json<Coordinati
 #[utoipa::path(post, path = "/nfs-ganesha", tag = "pool", operation_id = "switch_ganesha", request_body = Enabled,
     responses((status = 204, description = "It is done"), Problems))]
 pub async fn ganesha(
-    State(context): State<HttpContext>,
-    By(author): By,
+    pool: PoolToChange,
     Body(wanted): Body<Enabled>,
 ) -> Result<StatusCode, Problem> {
     let verb = wanted.verb();
-    let given =
-        GivenCommand::new(CliProc::GANESHA, format!("nfs-ganesha {verb}"), &[("value", verb)]);
-    context.commands.give(&author, &given).await?;
+    let words = format!("nfs-ganesha {verb}");
+    pool.give(&GivenCommand::new(CliProc::GANESHA, words, &[("value", verb)])).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -1,9 +1,8 @@
 //! What bricks count: file operations with their latencies, and the files that are used most.
 
-use super::answers::{Tagged, VolumeAnswer, VolumeToChange, VolumeToRead};
+use super::answers::{VolumeAnswer, VolumeResult, VolumeToChange, VolumeToRead};
 use super::input::{Body, IfMatch, QueryPart, WithToken, word};
-use super::model::ShownVolume;
-use crate::http::problem::{Problem, Problems};
+use crate::http::problem::{JsonResult, Problems};
 use crate::model::VolumeName;
 use crate::rpc::Dict;
 use crate::rpc::cli::CliProc;
@@ -59,7 +58,7 @@ pub struct ProfileSwitch {
 pub async fn switch(
     volume: VolumeToChange,
     Body(ProfileSwitch { action }): Body<ProfileSwitch>,
-) -> Result<Tagged<ShownVolume>, Problem> {
+) -> VolumeResult {
     let name = &volume.name;
     let command = match action {
         ProfileAction::Start => given("profile", name, "start", &[("op", START)]),
@@ -99,10 +98,10 @@ pub struct OperationProfile {
 #[utoipa::path(get, path = "/volumes/{name}/profile", tag = "diagnostics", operation_id = "show_profile",
     params(("name" = String, Path)),
     responses((status = 200, body = Vec<BrickProfile>), Problems))]
-pub async fn show(read: VolumeToRead) -> Result<Json<Vec<BrickProfile>>, Problem> {
+pub async fn show(read: VolumeToRead) -> JsonResult<Vec<BrickProfile>> {
     let numbers = [("op", INFO), ("info-op", CUMULATIVE), ("peek", 1)];
     let reply =
-        read.look(&given("profile", &read.volume.name, "info cumulative", &numbers)).await?;
+        read.pool.look(&given("profile", &read.volume.name, "info cumulative", &numbers)).await?;
     Ok(Json((1..).map_while(|brick| brick_profile(&reply, brick)).collect()))
 }
 
@@ -160,9 +159,9 @@ pub async fn top(
     _: WithToken,
     QueryPart(TopQuery { by }): QueryPart<TopQuery>,
     read: VolumeToRead,
-) -> Result<Json<Vec<TopFile>>, Problem> {
+) -> JsonResult<Vec<TopFile>> {
     let numbers = [("op", TOP), ("top-op", by as u32), ("list-cnt", TOP_FILES_MAX)];
-    let reply = read.look(&given("top", &read.volume.name, &word(by), &numbers)).await?;
+    let reply = read.pool.look(&given("top", &read.volume.name, &word(by), &numbers)).await?;
     let file = |brick: usize, rank: usize| {
         Some(TopFile {
             brick: reply.str(&format!("{brick}-brick"))?.to_owned(),

@@ -1,14 +1,12 @@
 //! Quota: limits of directories, and how much of them is used. Its time-outs are options of the volume.
 
-use super::answers::{Tagged, VolumeAnswer, VolumeToChange, VolumeToRead};
+use super::answers::{VolumeAnswer, VolumeResult, VolumeToChange, VolumeToRead};
 use super::input::{Body, Bounded, FilePath, IfMatch, WithToken};
-use super::model::ShownVolume;
 use crate::cli::{OUTPUT, QUOTA_USAGE, quota_form as form};
-use crate::http::problem::{Problem, Problems};
+use crate::http::problem::{JsonResult, Problems};
 use crate::ops::QuotaUsage;
 use crate::rpc::cli::CliProc;
 use crate::serve::GivenCommand;
-use axum::Json;
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -35,7 +33,7 @@ pub struct QuotaSwitch {
 pub async fn switch(
     volume: VolumeToChange,
     Body(QuotaSwitch { action }): Body<QuotaSwitch>,
-) -> Result<Tagged<ShownVolume>, Problem> {
+) -> VolumeResult {
     let (form, noun, verb) = match action {
         QuotaAction::Enable => (form::ENABLE, "quota", "enable"),
         QuotaAction::EnableObjects => (form::ENABLE_OBJECTS, "inode-quota", "enable"),
@@ -49,11 +47,8 @@ pub async fn switch(
 #[utoipa::path(get, path = "/volumes/{name}/quota/limits", tag = "quota", operation_id = "list_quota_limits",
     params(("name" = String, Path)), security(("token" = [])),
     responses((status = 200, body = Vec<QuotaUsage>), Problems))]
-pub async fn list(_: WithToken, read: VolumeToRead) -> Result<Json<Vec<QuotaUsage>>, Problem> {
-    let name = read.volume.name.as_str();
-    let given =
-        GivenCommand::own(&QUOTA_USAGE, format!("volume quota {name} list"), &[("volname", name)]);
-    read.look_json(&given, OUTPUT).await
+pub async fn list(_: WithToken, read: VolumeToRead) -> JsonResult<Vec<QuotaUsage>> {
+    read.look_json(&QUOTA_USAGE, format!("volume quota {} list", read.volume.name), OUTPUT).await
 }
 
 #[derive(Debug, Deserialize, ToSchema)]
@@ -80,7 +75,7 @@ pub struct WantedLimit {
 pub async fn limit(
     volume: VolumeToChange,
     Body(WantedLimit { path, objects, hard, soft_percent }): Body<WantedLimit>,
-) -> Result<Tagged<ShownVolume>, Problem> {
+) -> VolumeResult {
     let soft = soft_percent.map(|percent| format!(" {percent}")).unwrap_or_default();
     let (form, words) = match (hard, objects) {
         (Some(hard), false) => (form::LIMIT_USAGE, format!("limit-usage {path} {hard}{soft}")),

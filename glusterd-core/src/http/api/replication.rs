@@ -1,17 +1,15 @@
 //! Replication of volumes to other sites, as 'gluster volume geo-replication'.
 
-use super::answers::{VolumeToChange, VolumeToRead, find};
-use super::input::{Body, Bounded, By, IfMatch, word};
+use super::answers::{PoolToChange, VolumeToChange, VolumeToRead};
+use super::input::{Body, Bounded, IfMatch, word};
 use crate::cli::{
     OUTPUT, REPLICATION_KEYS, REPLICATION_WORKERS, ShownWorker, replication_form as form,
 };
-use crate::http::context::HttpContext;
-use crate::http::problem::{Problem, Problems};
+use crate::http::problem::{JsonResult, Problems};
 use crate::model::{ReplicationSession, Volume, VolumeName};
 use crate::rpc::cli::CliProc;
 use crate::serve::GivenCommand;
 use axum::Json;
-use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
@@ -36,34 +34,25 @@ fn sessions(volume: &Volume) -> Json<Vec<ShownSession>> {
 }
 
 fn given(name: &VolumeName, secondary: &str, form: u32, words: &str) -> GivenCommand {
-    GivenCommand::on_volume(
-        CliProc::GSYNC_SET,
-        "geo-replication",
-        name,
-        &format!("{secondary} {words}"),
-    )
-    .with("secondary", secondary)
-    .with("type", form)
+    let words = format!("{secondary} {words}");
+    let given = GivenCommand::on_volume(CliProc::GSYNC_SET, "geo-replication", name, &words);
+    given.with("secondary", secondary).with("type", form)
 }
 
 async fn change(
     volume: &VolumeToChange,
     commands: Vec<GivenCommand>,
-) -> Result<Json<Vec<ShownSession>>, Problem> {
+) -> JsonResult<Vec<ShownSession>> {
     volume.give_each(commands).await?;
-    Ok(sessions(&*find(&volume.context, &volume.name)?))
+    Ok(sessions(&*volume.find()?))
 }
 
 /// Have all nodes make their ssh keys, as 'gluster system:: execute gsec_create'; the answer has the public ones
 #[utoipa::path(post, path = "/replication-keys", tag = "replication", operation_id = "create_replication_keys",
     responses((status = 200, body = Vec<String>), Problems))]
-pub async fn keys(
-    State(context): State<HttpContext>,
-    By(author): By,
-) -> Result<Json<Vec<String>>, Problem> {
-    let given =
-        GivenCommand::own(&REPLICATION_KEYS, "system:: execute gsec_create".to_owned(), &[]);
-    let reply = context.commands.give(&author, &given).await?;
+pub async fn keys(pool: PoolToChange) -> JsonResult<Vec<String>> {
+    let words = "system:: execute gsec_create".to_owned();
+    let reply = pool.give(&GivenCommand::own(&REPLICATION_KEYS, words, &[])).await?;
     Ok(Json(reply.str(OUTPUT).unwrap_or_default().lines().map(str::to_owned).collect()))
 }
 
@@ -79,11 +68,9 @@ pub async fn list(read: VolumeToRead) -> Json<Vec<ShownSession>> {
 #[utoipa::path(get, path = "/volumes/{name}/replication/workers", tag = "replication", operation_id = "list_workers",
     params(("name" = String, Path)),
     responses((status = 200, body = Vec<ShownWorker>), Problems))]
-pub async fn workers(read: VolumeToRead) -> Result<Json<Vec<ShownWorker>>, Problem> {
-    let name = read.volume.name.as_str();
-    let words = format!("volume geo-replication {name} status detail");
-    read.look_json(&GivenCommand::own(&REPLICATION_WORKERS, words, &[("volname", name)]), OUTPUT)
-        .await
+pub async fn workers(read: VolumeToRead) -> JsonResult<Vec<ShownWorker>> {
+    let words = format!("volume geo-replication {} status detail", read.volume.name);
+    read.look_json(&REPLICATION_WORKERS, words, OUTPUT).await
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, ToSchema)]
@@ -126,7 +113,7 @@ pub struct SessionSwitch {
 pub async fn switch(
     volume: VolumeToChange,
     Body(wanted): Body<SessionSwitch>,
-) -> Result<Json<Vec<ShownSession>>, Problem> {
+) -> JsonResult<Vec<ShownSession>> {
     let form = match wanted.action {
         ReplicationAction::Create => form::CREATE,
         ReplicationAction::Start => form::START,
@@ -166,7 +153,7 @@ pub struct WantedSessionSettings {
 pub async fn configure(
     volume: VolumeToChange,
     Body(WantedSessionSettings { secondary, settings }): Body<WantedSessionSettings>,
-) -> Result<Json<Vec<ShownSession>>, Problem> {
+) -> JsonResult<Vec<ShownSession>> {
     let commands = settings.into_iter().map(|(key, value)| {
         let (operation, words) = match &value {
             Some(value) => ("set", format!("config {key} {value}")),

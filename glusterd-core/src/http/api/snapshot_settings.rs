@@ -1,12 +1,11 @@
 //! How many snapshots there may be, and what happens to new and old ones, as 'gluster snapshot config'.
 
-use super::answers::{find, give_each};
-use super::input::{Body, Bounded, By, Enabled};
-use crate::cli::{SNAPSHOT_SETTINGS, SnapshotLimits, snapshot_form as form};
+use super::answers::{PoolToChange, find};
+use super::input::{Body, Bounded, Enabled};
+use crate::cli::{SNAPSHOT_SETTINGS, SnapshotLimits};
 use crate::http::context::HttpContext;
-use crate::http::problem::{Problem, Problems};
+use crate::http::problem::{JsonResult, Problem, Problems};
 use crate::model::{VolumeName, boolean};
-use crate::rpc::cli::CliProc;
 use crate::serve::GivenCommand;
 use crate::store::View;
 use axum::Json;
@@ -71,14 +70,13 @@ pub struct WantedSnapshotSettings {
     request_body = WantedSnapshotSettings,
     responses((status = 200, body = ShownSnapshotSettings), Problems))]
 pub async fn configure(
-    State(context): State<HttpContext>,
-    By(author): By,
+    pool: PoolToChange,
     Body(wanted): Body<WantedSnapshotSettings>,
-) -> Result<Json<ShownSnapshotSettings>, Problem> {
+) -> JsonResult<ShownSnapshotSettings> {
     if let Some(name) = &wanted.volume {
-        find(&context, &VolumeName::parse(name).ok_or_else(|| Problem::no_volume(name))?)?;
+        find(&pool.context, &VolumeName::parse(name).ok_or_else(|| Problem::no_volume(name))?)?;
     }
-    let now = ShownSnapshotSettings::of(&context.store.view());
+    let now = ShownSnapshotSettings::of(&pool.context.store.view());
     // The command refuses to set a switch to what it is already.
     let switch = |wanted: Option<bool>, now: bool| {
         wanted.filter(|wanted| *wanted != now).map(|enabled| Enabled { enabled }.verb().to_owned())
@@ -89,16 +87,13 @@ pub async fn configure(
         (None, switch(wanted.auto_delete, now.auto_delete)),
         (None, switch(wanted.activate_on_create, now.activate_on_create)),
     ];
-    let commands = SNAPSHOT_SETTINGS.into_iter().zip(values).filter_map(
-        |((key, verb, _), (volume, value))| {
-            let (value, scope) =
-                (value?, volume.as_ref().map(|name| format!("{name} ")).unwrap_or_default());
-            let words = format!("snapshot config {scope}{verb} {value}");
-            let given =
-                GivenCommand::new(CliProc::SNAP, words, &[("config-command", "1"), (key, &value)]);
-            Some(given.with("type", form::CONFIG).with_some("volname", volume))
-        },
-    );
-    give_each(&context, &author, commands.collect()).await?;
-    Ok(show(State(context)).await)
+    let mut commands = Vec::new();
+    for ((key, verb, _), (volume, value)) in SNAPSHOT_SETTINGS.into_iter().zip(values) {
+        let Some(value) = value else { continue };
+        let typed = volume.as_ref().map_or(verb.to_owned(), |name| format!("{name} {verb}"));
+        commands
+            .push(GivenCommand::snapshot_config(key, &typed, &value).with_some("volname", volume));
+    }
+    pool.give_each(commands).await?;
+    Ok(show(State(pool.context)).await)
 }

@@ -1,19 +1,18 @@
 //! Snapshots of volumes, as 'gluster snapshot' makes and uses them.
 
-use super::answers::{Tagged, VolumeAnswer, find, shown};
+use super::answers::{PoolToChange, PoolToRead, VolumeAnswer, VolumeResult, find, shown};
 use super::changes::HowToChange;
-use super::input::{Body, By, ListPart, Part, QueryPart};
-use super::model::{ShownSnapshot, ShownVolume};
+use super::input::{Body, ListPart, Part, QueryPart};
+use super::model::ShownSnapshot;
 use crate::cli::snapshot_form as form;
-use crate::http::access::Caller;
 use crate::http::context::HttpContext;
-use crate::http::problem::{Problem, Problems};
+use crate::http::problem::{JsonResult, Problem, Problems};
 use crate::model::{SnapshotName, VolumeName, VolumeSnapshot};
 use crate::rpc::cli::CliProc;
 use crate::serve::GivenCommand;
+use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use axum::{Extension, Json};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -35,9 +34,11 @@ fn known(context: &HttpContext, name: &str) -> Result<Arc<VolumeSnapshot>, Probl
 }
 
 fn given(form: u32, words: String, name: &str) -> GivenCommand {
-    let mut given = GivenCommand::new(CliProc::SNAP, words, &[("snapname", name)]);
-    given.request.set_int("type", form);
-    given
+    GivenCommand::new(CliProc::SNAP, words, &[("snapname", name)]).with("type", form)
+}
+
+fn shown_snapshot(context: &HttpContext, name: &str) -> JsonResult<ShownSnapshot> {
+    known(context, name).map(|snapshot| Json(ShownSnapshot::of(&snapshot)))
 }
 
 /// One snapshot
@@ -47,8 +48,8 @@ fn given(form: u32, words: String, name: &str) -> GivenCommand {
 pub async fn show(
     State(context): State<HttpContext>,
     Part(name): Part<String>,
-) -> Result<Json<ShownSnapshot>, Problem> {
-    known(&context, &name).map(|snapshot| Json(ShownSnapshot::of(&snapshot)))
+) -> JsonResult<ShownSnapshot> {
+    shown_snapshot(&context, &name)
 }
 
 #[derive(Debug, Deserialize, ToSchema)]
@@ -68,39 +69,25 @@ pub struct NewSnapshot {
 #[utoipa::path(post, path = "/snapshots", tag = "snapshots", operation_id = "create_snapshot",
     request_body = NewSnapshot,
     responses((status = 200, body = ShownSnapshot), Problems))]
-pub async fn create(
-    State(context): State<HttpContext>,
-    By(author): By,
-    Body(new): Body<NewSnapshot>,
-) -> Result<Json<ShownSnapshot>, Problem> {
+pub async fn create(pool: PoolToChange, Body(new): Body<NewSnapshot>) -> JsonResult<ShownSnapshot> {
     let NewSnapshot { name, volume, description } = new;
-    let wrong = |what: &str| Problem::new(StatusCode::BAD_REQUEST, format!("no name for a {what}"));
+    let wrong = |what: &str| Problem::malformed(format!("no name for a {what}"));
     SnapshotName::parse(&name).ok_or_else(|| wrong("snapshot"))?;
-    find(&context, &VolumeName::parse(&volume).ok_or_else(|| wrong("volume"))?)?;
+    find(&pool.context, &VolumeName::parse(&volume).ok_or_else(|| wrong("volume"))?)?;
     let words = format!("snapshot create {name} {volume} no-timestamp");
-    let mut given = given(form::CREATE, words, &name);
-    given.request.set_str("volname1", &volume);
-    given.request.set_int("volcount", 1u32);
-    given.request.set_str("no-timestamp", "true");
-    if let Some(text) = description {
-        given.request.set_str("description", text);
-    }
-    context.commands.give(&author, &given).await?;
-    known(&context, &name).map(|snapshot| Json(ShownSnapshot::of(&snapshot)))
+    let given = given(form::CREATE, words, &name).with("volname1", &volume).with("volcount", 1);
+    let given = given.with("no-timestamp", "true").with_some("description", description);
+    pool.give(&given).await?;
+    shown_snapshot(&pool.context, &name)
 }
 
 /// Delete a snapshot
 #[utoipa::path(delete, path = "/snapshots/{name}", tag = "snapshots", operation_id = "delete_snapshot",
     params(("name" = String, Path)),
     responses((status = 204, description = "It is gone"), Problems))]
-pub async fn delete(
-    State(context): State<HttpContext>,
-    Part(name): Part<String>,
-    By(author): By,
-) -> Result<StatusCode, Problem> {
-    known(&context, &name)?;
-    let given = given(form::DELETE, format!("snapshot delete {name}"), &name);
-    context.commands.give(&author, &given).await?;
+pub async fn delete(pool: PoolToChange, Part(name): Part<String>) -> Result<StatusCode, Problem> {
+    known(&pool.context, &name)?;
+    pool.give(&given(form::DELETE, format!("snapshot delete {name}"), &name)).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -109,47 +96,34 @@ pub async fn delete(
     params(("name" = String, Path), HowToChange),
     responses((status = 200, body = ShownSnapshot), Problems))]
 pub async fn activate(
-    State(context): State<HttpContext>,
+    pool: PoolToChange,
     Part(name): Part<String>,
     QueryPart(how): QueryPart<HowToChange>,
-    By(author): By,
-) -> Result<Json<ShownSnapshot>, Problem> {
-    known(&context, &name)?;
-    let (flags, tail) = how.flags();
-    let mut given = given(form::ACTIVATE, format!("snapshot activate {name}{tail}"), &name);
-    given.request.set_str("flags", flags);
-    context.commands.give(&author, &given).await?;
-    known(&context, &name).map(|snapshot| Json(ShownSnapshot::of(&snapshot)))
+) -> JsonResult<ShownSnapshot> {
+    known(&pool.context, &name)?;
+    let given = given(form::ACTIVATE, format!("snapshot activate {name}"), &name).forced(how.force);
+    pool.give(&given).await?;
+    shown_snapshot(&pool.context, &name)
 }
 
 /// Let a snapshot not be mounted any more
 #[utoipa::path(post, path = "/snapshots/{name}/deactivate", tag = "snapshots", operation_id = "deactivate_snapshot",
     params(("name" = String, Path)),
     responses((status = 200, body = ShownSnapshot), Problems))]
-pub async fn deactivate(
-    State(context): State<HttpContext>,
-    Part(name): Part<String>,
-    By(author): By,
-) -> Result<Json<ShownSnapshot>, Problem> {
-    known(&context, &name)?;
-    let given = given(form::DEACTIVATE, format!("snapshot deactivate {name}"), &name);
-    context.commands.give(&author, &given).await?;
-    known(&context, &name).map(|snapshot| Json(ShownSnapshot::of(&snapshot)))
+pub async fn deactivate(pool: PoolToChange, Part(name): Part<String>) -> JsonResult<ShownSnapshot> {
+    known(&pool.context, &name)?;
+    pool.give(&given(form::DEACTIVATE, format!("snapshot deactivate {name}"), &name)).await?;
+    shown_snapshot(&pool.context, &name)
 }
 
 /// Put a stopped volume back to what it was; the snapshot is gone then
 #[utoipa::path(post, path = "/snapshots/{name}/restore", tag = "snapshots", operation_id = "restore_snapshot",
     params(("name" = String, Path)),
     responses(VolumeAnswer, Problems))]
-pub async fn restore(
-    State(context): State<HttpContext>,
-    Part(name): Part<String>,
-    By(author): By,
-) -> Result<Tagged<ShownVolume>, Problem> {
-    let snapshot = known(&context, &name)?;
-    let given = given(form::RESTORE, format!("snapshot restore {name}"), &name);
-    context.commands.give(&author, &given).await?;
-    shown(&context, snapshot.parent())
+pub async fn restore(pool: PoolToChange, Part(name): Part<String>) -> VolumeResult {
+    let snapshot = known(&pool.context, &name)?;
+    pool.give(&given(form::RESTORE, format!("snapshot restore {name}"), &name)).await?;
+    shown(&pool.context, snapshot.parent())
 }
 
 #[derive(Debug, Deserialize, ToSchema)]
@@ -165,18 +139,16 @@ pub struct NewClone {
     params(("name" = String, Path)), request_body = NewClone,
     responses(VolumeAnswer, Problems))]
 pub async fn clone(
-    State(context): State<HttpContext>,
+    pool: PoolToChange,
     Part(name): Part<String>,
-    By(author): By,
     Body(new): Body<NewClone>,
-) -> Result<Tagged<ShownVolume>, Problem> {
-    known(&context, &name)?;
-    let wrong = || Problem::new(StatusCode::BAD_REQUEST, "no name for a volume");
+) -> VolumeResult {
+    known(&pool.context, &name)?;
+    let wrong = || Problem::malformed("no name for a volume");
     let volume = VolumeName::parse(&new.name).ok_or_else(wrong)?;
-    let mut given = given(form::CLONE, format!("snapshot clone {volume} {name}"), &name);
-    given.request.set_str("clonename", volume.as_str());
-    context.commands.give(&author, &given).await?;
-    shown(&context, &volume)
+    let given = given(form::CLONE, format!("snapshot clone {volume} {name}"), &name);
+    pool.give(&given.with("clonename", &volume)).await?;
+    shown(&pool.context, &volume)
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -194,16 +166,11 @@ pub struct SnapshotBrickState {
     params(("name" = String, Path)),
     responses((status = 200, body = Vec<SnapshotBrickState>), Problems))]
 pub async fn status(
-    State(context): State<HttpContext>,
-    Extension(caller): Extension<Caller>,
+    pool: PoolToRead,
     Part(name): Part<String>,
-) -> Result<Json<Vec<SnapshotBrickState>>, Problem> {
-    let snapshot = known(&context, &name)?;
-    let _turn = context.looks.turn(&caller).await;
-    let reply = context
-        .commands
-        .look(&given(form::STATUS, format!("snapshot status {name}"), &name))
-        .await?;
+) -> JsonResult<Vec<SnapshotBrickState>> {
+    let snapshot = known(&pool.context, &name)?;
+    let reply = pool.look(&given(form::STATUS, format!("snapshot status {name}"), &name)).await?;
     let bricks = snapshot.volume.bricks.iter().enumerate().map(|(index, brick)| {
         let key = |field| format!("status.snap0.vol0.brick{index}.{field}");
         SnapshotBrickState {

@@ -1,20 +1,19 @@
 //! Long work: files move between bricks, or off those that go. It is begun here, looked after, and ended.
 
-use super::answers::{VolumeToChange, find, location};
+use super::answers::{PoolToRead, VolumeToChange, location};
 use super::input::{Body, IfMatch, Part};
-use super::model::{BrickName, NodeWork, TaskInfo, TaskProgress, word};
-use crate::http::access::Caller;
+use super::model::{BrickName, NodeWork, TaskInfo, TaskProgress, joined, word};
 use crate::http::context::HttpContext;
-use crate::http::problem::{Problem, Problems};
+use crate::http::problem::{JsonResult, Problem, Problems};
 use crate::model::{DefragStatus, Progress, Task, TaskKind, Volume, VolumeName};
 use crate::rpc::Dict;
 use crate::rpc::cli::CliProc;
 use crate::serve::GivenCommand;
 use crate::store::View;
+use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{AppendHeaders, IntoResponse, Response};
-use axum::{Extension, Json};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -54,26 +53,22 @@ pub async fn rebalance(
     Body(which): Body<WhichRebalance>,
 ) -> Result<Response, Problem> {
     let name = &volume.name;
-    find(&volume.context, name)?;
     let (code, tail) = match which.action {
         Rebalancing::Start => (motion::START, "start"),
         Rebalancing::Stop => (motion::STOP, "stop"),
         Rebalancing::FixLayout => (motion::FIX_LAYOUT, "fix-layout start"),
     };
-    let given = moving(name, format!("volume rebalance {name} {tail}"), code);
-    volume.give(given).await?;
+    volume.give(moving(name, format!("volume rebalance {name} {tail}"), code)).await?;
     begun(&volume)
 }
 
 fn moving(name: &VolumeName, words: String, code: u32) -> GivenCommand {
-    let mut given = GivenCommand::new(CliProc::DEFRAG_VOLUME, words, &[("volname", name.as_str())]);
-    given.request.set_int("rebalance-command", code);
-    given
+    let given = GivenCommand::new(CliProc::DEFRAG_VOLUME, words, &[("volname", name.as_str())]);
+    given.with("rebalance-command", code)
 }
 
 fn begun(changed: &VolumeToChange) -> Result<Response, Problem> {
-    let volume = find(&changed.context, &changed.name)?;
-    let task = TaskInfo::of(&volume);
+    let task = TaskInfo::of(&*changed.find()?);
     let location = AppendHeaders(task.as_ref().map(|task| location(task.id)));
     Ok((StatusCode::ACCEPTED, location, Json(task)).into_response())
 }
@@ -113,33 +108,26 @@ pub async fn remove_bricks(
     Body(fewer): Body<FewerBricks>,
 ) -> Result<Response, Problem> {
     let name = &volume.name;
-    find(&volume.context, name)?;
     let (code, tail) = match fewer.action {
         BrickRemoval::Start => (1u32, "start"),
         BrickRemoval::Commit => (2, "commit"),
         BrickRemoval::Force => (5, "force"),
         BrickRemoval::Stop => (0, "stop"),
     };
-    let names: Vec<&str> = fewer.bricks.iter().map(|brick| brick.0.as_str()).collect();
     let replica = fewer.replica.map(|count| format!(" replica {count}")).unwrap_or_default();
-    let words = format!("volume remove-brick {name}{replica} {} {tail}", names.join(" "));
+    let words = format!("volume remove-brick {name}{replica} {} {tail}", joined(&fewer.bricks));
     let mut given = match fewer.action {
         BrickRemoval::Stop => moving(name, words, motion::STOP),
         BrickRemoval::Start | BrickRemoval::Commit | BrickRemoval::Force => {
             let pairs = [("volname", name.as_str())];
-            let mut given = GivenCommand::new(CliProc::REMOVE_BRICK, words, &pairs);
-            given.request.set_int("command", code);
-            given
+            GivenCommand::new(CliProc::REMOVE_BRICK, words, &pairs).with("command", code)
         }
     };
-    given.request.set_int("count", names.len() as u64);
-    for (number, brick) in (1..).zip(&names) {
-        given.request.set_str(format!("brick{number}"), brick);
+    given = given.with("count", fewer.bricks.len());
+    for (number, brick) in (1..).zip(&fewer.bricks) {
+        given = given.with(&format!("brick{number}"), &brick.0);
     }
-    if let Some(count) = fewer.replica {
-        given.request.set_int("replica-count", count);
-    }
-    volume.give(given).await?;
+    volume.give(given.with_some("replica-count", fewer.replica)).await?;
     begun(&volume)
 }
 
@@ -155,12 +143,8 @@ pub async fn list(State(context): State<HttpContext>) -> Json<Vec<TaskInfo>> {
 #[utoipa::path(get, path = "/tasks/{id}", tag = "tasks", operation_id = "show_task",
     params(("id" = Uuid, Path)),
     responses((status = 200, body = TaskProgress), Problems))]
-pub async fn show(
-    State(context): State<HttpContext>,
-    Extension(caller): Extension<Caller>,
-    Part(id): Part<Uuid>,
-) -> Result<Json<TaskProgress>, Problem> {
-    let view = context.store.view();
+pub async fn show(pool: PoolToRead, Part(id): Part<Uuid>) -> JsonResult<TaskProgress> {
+    let view = pool.context.store.view();
     let is_it = |volume: &&Arc<Volume>| volume.task.as_ref().is_some_and(|task| task.id == id);
     let volume = view.volumes.values().find(is_it);
     let found =
@@ -176,9 +160,7 @@ pub async fn show(
                 TaskKind::Rebalance | TaskKind::FixLayout => "rebalance",
             };
             let words = format!("volume {typed} {} status", volume.name);
-            let _turn = context.looks.turn(&caller).await;
-            let given = moving(&volume.name, words, motion::STATUS);
-            working(&context.commands.look(&given).await?)
+            working(&pool.look(&moving(&volume.name, words, motion::STATUS)).await?)
         }
     };
     Ok(Json(TaskProgress { task: shown, nodes }))

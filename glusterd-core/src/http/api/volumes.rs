@@ -1,7 +1,7 @@
 //! Volumes: shown, made and deleted.
 
-use super::answers::{Tagged, VolumeAnswer, VolumeToChange, find, shown};
-use super::input::{Body, By, IfMatch, ListPart, Named, QueryPart};
+use super::answers::{PoolToChange, VolumeAnswer, VolumeResult, VolumeToChange, shown};
+use super::input::{Body, IfMatch, ListPart, Named, QueryPart};
 use super::model::{NewVolume, ShownVolume, joined};
 use crate::cli::WISH_VOLUME;
 use crate::http::context::HttpContext;
@@ -28,10 +28,7 @@ pub async fn list(
 #[utoipa::path(get, path = "/volumes/{name}", tag = "volumes", operation_id = "show_volume",
     params(("name" = String, Path)),
     responses(VolumeAnswer, Problems))]
-pub async fn show(
-    State(context): State<HttpContext>,
-    Named(name): Named,
-) -> Result<Tagged<ShownVolume>, Problem> {
+pub async fn show(State(context): State<HttpContext>, Named(name): Named) -> VolumeResult {
     shown(&context, &name)
 }
 
@@ -39,20 +36,15 @@ pub async fn show(
 #[utoipa::path(post, path = "/volumes", tag = "volumes", operation_id = "create_volume",
     request_body = NewVolume,
     responses(VolumeAnswer, Problems))]
-pub async fn create(
-    State(context): State<HttpContext>,
-    By(author): By,
-    Body(new): Body<NewVolume>,
-) -> Result<Tagged<ShownVolume>, Problem> {
-    let wrong = || Problem::new(StatusCode::BAD_REQUEST, "no name for a volume");
+pub async fn create(pool: PoolToChange, Body(new): Body<NewVolume>) -> VolumeResult {
+    let wrong = || Problem::malformed("no name for a volume");
     let name = VolumeName::parse(&new.name).ok_or_else(wrong)?;
     let given = match new.size {
         Some(size) => wish(&new, size),
         None => creation(&new),
     };
-    let given = given.map_err(|why| Problem::new(StatusCode::CONFLICT, why))?;
-    context.commands.give(&author, &given).await?;
-    shown(&context, &name)
+    pool.give(&given.map_err(Problem::conflict)?).await?;
+    shown(&pool.context, &name)
 }
 
 /// The request as the `gluster` command sends it.
@@ -94,13 +86,8 @@ fn creation(new: &NewVolume) -> Result<GivenCommand, &'static str> {
         ("bricks", &bricks),
         ("force", if new.force { "1" } else { "0" }),
     ];
-    let mut given = GivenCommand::new(CliProc::CREATE_VOLUME, words, &pairs);
-    for (key, _, count) in counts {
-        if let Some(count) = count {
-            given.request.set_int(key, count);
-        }
-    }
-    Ok(given)
+    let given = GivenCommand::new(CliProc::CREATE_VOLUME, words, &pairs);
+    Ok(counts.into_iter().fold(given, |given, (key, _, count)| given.with_some(key, count)))
 }
 
 /// The bricks are for the pool to choose.
@@ -126,9 +113,7 @@ fn wish(new: &NewVolume, size: u64) -> Result<GivenCommand, &'static str> {
     params(("name" = String, Path), IfMatch),
     responses((status = 204, description = "It is gone"), Problems))]
 pub async fn delete(volume: VolumeToChange) -> Result<StatusCode, Problem> {
-    find(&volume.context, &volume.name)?;
     let name = volume.name.as_str();
-    let words = format!("volume delete {name}");
-    volume.give(GivenCommand::new(CliProc::DELETE_VOLUME, words, &[("volname", name)])).await?;
+    volume.give(GivenCommand::of_volume(CliProc::DELETE_VOLUME, "delete", name)).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -99,7 +99,7 @@ pub async fn watch(
 ) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
     let place = WatchPlace::take(caller);
     let heard = headers.get("last-event-id").and_then(|id| id.to_str().ok());
-    let (view, health) = (context.store.view(), health(&context));
+    let (view, health) = (context.store.view(), context.pool_health());
     // What this node has read from its files may have changed without a revision.
     let is_known =
         view.freshness == Freshness::Current && heard == Some(&*event_id(&view, &health));
@@ -123,17 +123,13 @@ fn event_id(view: &View, health: &PoolHealth) -> String {
     format!("{}-{:016x}", view.revision, hasher.finish())
 }
 
-fn health(context: &HttpContext) -> PoolHealth {
-    context.health.now((context.trouble)())
-}
-
 impl PoolWatcher {
     /// `None`: the daemon stops, or somebody else needs the place.
     async fn next(&mut self) -> Option<PoolChange> {
         loop {
             let view = self.views.borrow_and_update().view.clone();
             self.judged.mark_unchanged();
-            let health = health(&self.context);
+            let health = self.context.pool_health();
             let change =
                 change(self.told.as_ref().map(|(old, told)| (&**old, told)), &view, &health);
             self.told = Some((view, health));

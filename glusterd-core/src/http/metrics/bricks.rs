@@ -1,8 +1,9 @@
 //! Figures of this node's own bricks and processes, as they were sampled last.
 
-use super::text::gauge;
+use super::text::{FigureOf, gauge};
 use crate::health::{NodeSample, own_pid};
 use crate::host::{BrickUsage, ProcessUsage};
+use crate::http::api::model::layout_word;
 use crate::http::context::HttpContext;
 use crate::model::{Brick, Kind, Volume};
 use crate::store::View;
@@ -48,12 +49,7 @@ pub fn encode(context: &HttpContext, view: &View, encoder: &mut DescriptorEncode
 
 /// As gluster-prometheus calls it.
 fn subvolume(volume: &Volume, index: usize) -> String {
-    let kind = match volume.layout.kind {
-        Kind::Distribute => "distribute",
-        Kind::Replicate => "replicate",
-        Kind::Disperse => "disperse",
-    };
-    format!("{}-{kind}-{}", volume.name, index / volume.layout.leaf())
+    format!("{}-{}-{}", volume.name, layout_word(volume.layout.kind), index / volume.layout.leaf())
 }
 
 fn states(bricks: &[OwnBrick<'_>], encoder: &mut DescriptorEncoder<'_>) -> Result {
@@ -77,8 +73,7 @@ fn states(bricks: &[OwnBrick<'_>], encoder: &mut DescriptorEncoder<'_>) -> Resul
 }
 
 fn room(bricks: &[OwnBrick<'_>], encoder: &mut DescriptorEncoder<'_>) -> Result {
-    type Figure = (&'static str, &'static str, fn(&BrickUsage) -> u64);
-    let figures: [Figure; 6] = [
+    let figures: [FigureOf<BrickUsage>; 6] = [
         ("gluster_brick_capacity_bytes_total", "Size of the brick's file system", |usage| {
             usage.total_bytes
         }),
@@ -143,8 +138,7 @@ fn processes(
     me: &str,
     encoder: &mut DescriptorEncoder<'_>,
 ) -> Result {
-    type Figure = (&'static str, &'static str, fn(&ProcessUsage) -> f64);
-    let figures: [Figure; 4] = [
+    let figures: [FigureOf<ProcessUsage, f64>; 4] = [
         ("gluster_resident_memory_bytes", "Memory that the process uses", |usage| {
             usage.resident_bytes as f64
         }),

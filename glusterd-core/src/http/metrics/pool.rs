@@ -1,8 +1,9 @@
 //! Figures of the pool as this node knows it: volumes, members, the coordination service.
 
 use super::text::{gauge, total};
+use crate::http::api::model::task_word;
 use crate::http::context::HttpContext;
-use crate::model::{ReplicationState, Status, TaskKind, Volume};
+use crate::model::{ReplicationState, Status, Volume};
 use crate::store::{Freshness, View};
 use coord_api::Health;
 use prometheus_client::encoding::DescriptorEncoder;
@@ -30,12 +31,7 @@ fn volumes(view: &View, encoder: &mut DescriptorEncoder<'_>) -> Result {
     gauge(encoder, "gluster_volume_brick_count", "Bricks of the volume", ["volume"], rows)?;
     let moving = all().filter_map(|volume| {
         let task = volume.task.as_ref().filter(|task| task.is_running())?;
-        let kind = match task.kind {
-            TaskKind::Rebalance => "rebalance",
-            TaskKind::FixLayout => "fix-layout",
-            TaskKind::RemoveBrick => "remove-brick",
-        };
-        Some(([volume.name.as_str(), kind], 1))
+        Some(([volume.name.as_str(), task_word(task.kind)], 1))
     });
     let help = "1: files of the volume are being moved";
     gauge(encoder, "glusterd_rebalance_running", help, ["volume", "kind"], moving)
@@ -72,7 +68,7 @@ fn peers(view: &View, encoder: &mut DescriptorEncoder<'_>) -> Result {
 
 /// Of the whole pool: every node says the same.
 fn health(context: &HttpContext, encoder: &mut DescriptorEncoder<'_>) -> Result {
-    let health = context.health.now((context.trouble)());
+    let health = context.pool_health();
     let rows = health.findings.iter().map(|finding| {
         let volume = finding.volume.as_deref().unwrap_or_default();
         ([&*finding.code, finding.severity.word(), &*finding.about, volume], 1)

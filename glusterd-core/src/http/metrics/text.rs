@@ -6,6 +6,9 @@ use prometheus_client::encoding::{
 use prometheus_client::metrics::MetricType;
 use std::fmt::{Result, Write};
 
+/// A figure's name, its help text, and how it is read.
+pub type FigureOf<T, V = u64> = (&'static str, &'static str, fn(&T) -> V);
+
 /// A label's value. The crate writes texts as they are, and a path may have a quote in it.
 pub struct Label<'a>(pub &'a str);
 

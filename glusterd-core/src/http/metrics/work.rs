@@ -1,14 +1,11 @@
 //! Figures of long work on this node, as they were sampled last: rebalance, and replication to another site.
 
-use super::text::gauge;
+use super::text::{FigureOf, gauge};
 use crate::health::{NodeSample, SampledWorker};
 use crate::model::Counts;
 use crate::supervise::WorkerReport;
 use prometheus_client::encoding::DescriptorEncoder;
 use std::fmt::Result;
-
-/// A figure's name, its help text, and how it is read.
-type FigureOf<T> = (&'static str, &'static str, fn(&T) -> u64);
 
 const TASK_FIGURES: [FigureOf<Counts>; 5] = [
     ("glusterd_rebalance_scanned_files", "Files that this node has looked at", |it| it.scanned),
