@@ -120,20 +120,11 @@ fn arguments(matches: &ArgMatches) -> Result<Args, UsageError> {
         let given = matches.value_source(name) == Some(clap::parser::ValueSource::CommandLine);
         given.then(|| last(name).as_deref().and_then(boolean).unwrap_or(true))
     };
-    let log_level = match last("log-level") {
-        None => None,
-        Some(text) => match LogLevel::parse(&text) {
-            Some(level) => Some(level),
-            None => return Err(bad_value(format!("unknown log level {text}"))),
-        },
-    };
-    let mut xlator_options = Vec::new();
-    for text in values(matches, "xlator-option") {
-        match xlator_option(&text) {
-            Some(option) => xlator_options.push(option),
-            None => return Err(bad_value(format!("invalid xlator option  {text}"))),
-        }
-    }
+    let level = |text: String| LogLevel::parse(&text).ok_or(format!("unknown log level {text}"));
+    let log_level = last("log-level").map(level).transpose().map_err(bad_value)?;
+    let option =
+        |text: &String| xlator_option(text).ok_or(format!("invalid xlator option  {text}"));
+    let options: Result<_, _> = values(matches, "xlator-option").iter().map(option).collect();
     Ok(Args {
         volfile: last("volfile").or_else(|| last("spec-file")).map(PathBuf::from),
         log_level,
@@ -143,7 +134,7 @@ fn arguments(matches: &ArgMatches) -> Result<Args, UsageError> {
         pid_file: last("pid-file").map(PathBuf::from),
         no_daemon: flag("no-daemon"),
         debug: flag("debug"),
-        xlator_options,
+        xlator_options: options.map_err(bad_value)?,
         localtime_logging: flag("localtime-logging"),
         secure_mgmt: switch("secure-mgmt"),
         global_threading: switch("global-threading"),

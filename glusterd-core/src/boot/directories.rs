@@ -9,7 +9,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
-use super::settings::{Settings, SettingsError};
+use super::settings::Settings;
 use crate::host::HOOK_EVENTS;
 
 /// Of a folder with many users: each removes and renames what is his own.
@@ -46,7 +46,7 @@ const RUN_FOLDERS: [&str; 2] = ["/run/gluster", "/var/run/gluster"];
 ///
 /// # Errors
 /// The first folder that cannot be made, with the reason.
-pub fn create(settings: &Settings, can_lack_logs: bool) -> Result<(), SettingsError> {
+pub fn create(settings: &Settings, can_lack_logs: bool) -> Result<(), String> {
     for path in RUN_FOLDERS {
         if let Err(error) = guard(Path::new(path)) {
             tracing::warn!(path, %error, "others can exchange what lies there");
@@ -86,10 +86,11 @@ fn guard(path: &Path) -> io::Result<()> {
 }
 
 /// For root alone: a snapshot shows what lay below folders that others could not enter. Stock's daemon has left it open.
-fn make_private(path: &Path) -> Result<(), SettingsError> {
+fn make_private(path: &Path) -> Result<(), String> {
     make(path)?;
-    fs::set_permissions(path, Permissions::from_mode(0o700)).map_err(|error| {
-        SettingsError(format!("directory {} cannot be closed to others: {error}", path.display()))
+    let closed = fs::set_permissions(path, Permissions::from_mode(0o700));
+    closed.map_err(|error| {
+        format!("directory {} cannot be closed to others: {error}", path.display())
     })
 }
 
@@ -110,11 +111,9 @@ fn wanted(settings: &Settings) -> Vec<PathBuf> {
     all
 }
 
-fn make(path: &Path) -> Result<(), SettingsError> {
+fn make(path: &Path) -> Result<(), String> {
     let made = DirBuilder::new().recursive(true).mode(0o755).create(path);
-    made.map_err(|error| {
-        SettingsError(format!("directory {} cannot be made: {error}", path.display()))
-    })
+    made.map_err(|error| format!("directory {} cannot be made: {error}", path.display()))
 }
 
 #[cfg(test)]
@@ -165,7 +164,7 @@ mod tests {
 
     #[test]
     fn a_file_in_the_way_is_named() {
-        let error = make(Path::new("/dev/null/x")).unwrap_err().to_string();
+        let error = make(Path::new("/dev/null/x")).unwrap_err();
         assert!(error.contains("/dev/null/x"), "{error}");
     }
 }

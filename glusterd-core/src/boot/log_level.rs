@@ -39,17 +39,9 @@ impl LogLevel {
         NAMES[self as usize].0
     }
 
-    /// The letter in a log line.
+    /// The letter in a log line: the first one of the name.
     pub fn letter(self) -> char {
-        match self {
-            LogLevel::None => 'N',
-            LogLevel::Critical => 'C',
-            LogLevel::Error => 'E',
-            LogLevel::Warning => 'W',
-            LogLevel::Info => 'I',
-            LogLevel::Debug => 'D',
-            LogLevel::Trace => 'T',
-        }
+        char::from(self.name().as_bytes()[0])
     }
 
     /// Where one of tracing's levels belongs; critical records are errors with a `critical` field.

@@ -11,7 +11,6 @@ use super::args::Args;
 use super::coordinator_settings::CoordinatorSettings;
 use super::file_settings::{self, FileSettings};
 use super::http_settings::HttpSettings;
-use super::keepalive::Keepalive;
 use super::log_level::LogLevel;
 use super::log_target::{LogFormat, LogTarget, Logger};
 use super::volfile;
@@ -19,6 +18,9 @@ use super::{backup_settings, brick_settings};
 use crate::model::boolean;
 use crate::ops::RootSettings;
 use crate::options::number;
+use crate::serve::keepalive::Keepalive;
+use crate::serve::listener::Family;
+use crate::supervise::ValgrindTool;
 use crate::tasks::DumpSchedule;
 
 pub const VOLFILE: &str = "/etc/glusterfs/glusterd.vol";
@@ -38,7 +40,7 @@ pub struct Settings {
     /// Address or host name to listen on; handed on to children.
     pub bind_address: Option<String>,
     pub listen_port: u16,
-    pub address_family: Option<AddressFamily>,
+    pub address_family: Option<Family>,
     /// First and last port for bricks.
     pub base_port: u16,
     pub max_port: u16,
@@ -46,15 +48,13 @@ pub struct Settings {
     /// sends them.
     pub remote_commands: bool,
     /// Prefix for children (`run-with-valgrind`).
-    pub valgrind: Valgrind,
+    pub valgrind: Option<ValgrindTool>,
     /// `upgrade` or `downgrade` in the volfile: regenerate files and exit.
     pub regenerate_and_exit: bool,
     /// `rpc-auth-allow-insecure`: clients may call from ports above 1023.
     pub allow_insecure: bool,
     /// Of TCP connections to this daemon.
     pub keepalive: Keepalive,
-    /// `snap-brick-path`.
-    pub snap_brick_path: Option<PathBuf>,
     /// Volfile options that other modules interpret (mountbroker, geo-replication), and those nobody
     /// does, in order; the last of a key counts.
     pub other_options: Vec<(String, String)>,
@@ -81,33 +81,12 @@ pub struct Settings {
     pub io_engine: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AddressFamily {
-    Inet,
-    Inet6,
-}
-
-impl AddressFamily {
-    /// The word stock uses.
-    pub fn name(self) -> &'static str {
-        match self {
-            AddressFamily::Inet => "inet",
-            AddressFamily::Inet6 => "inet6",
-        }
+impl Settings {
+    /// IPv4 where nothing is said.
+    pub fn family(&self) -> Family {
+        self.address_family.unwrap_or_default()
     }
 }
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Valgrind {
-    No,
-    Memcheck,
-    Drd,
-}
-
-/// Where it was said, and what is wrong with it.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct SettingsError(pub String);
 
 /// The texts found, each with its name; `None` where there is no such file.
 #[derive(Clone, Copy, Debug, Default)]
@@ -126,11 +105,11 @@ struct Draft {
 /// Merges all sources.
 ///
 /// # Errors
-/// [`SettingsError`], one sentence for the person who wrote the value.
-pub fn merge(args: &Args, sources: Sources<'_>) -> Result<Settings, SettingsError> {
+/// Where it was said, and what is wrong with it: one sentence for the person who wrote the value.
+pub fn merge(args: &Args, sources: Sources<'_>) -> Result<Settings, String> {
     let mut draft = Draft { settings: Settings::default(), log_file: None };
     if let Some((name, text)) = sources.volfile {
-        let wrong = |what: String| SettingsError(format!("{name}: {what}"));
+        let wrong = |what: String| format!("{name}: {what}");
         let sections = volfile::parse(text).map_err(wrong)?;
         let found = sections.into_iter().rfind(|section| section.kind == "mgmt/glusterd");
         let section = found.ok_or_else(|| wrong("no volume of type mgmt/glusterd".to_owned()))?;
@@ -138,9 +117,12 @@ pub fn merge(args: &Args, sources: Sources<'_>) -> Result<Settings, SettingsErro
             draft.volfile_option(key, value).map_err(wrong)?;
         }
     }
-    draft.file(file_settings::read(sources.toml, sources.environment).map_err(SettingsError)?)?;
+    let file = file_settings::read(sources.toml, sources.environment)?;
+    draft
+        .file(file)
+        .map_err(|what| format!("glusterd.toml or its environment override: {what}"))?;
     for option in args.xlator_options.iter().filter(|option| glob(&option.xlator, "management")) {
-        let wrong = |what| SettingsError(format!("--xlator-option: {what}"));
+        let wrong = |what| format!("--xlator-option: {what}");
         draft.volfile_option(&option.key, &option.value).map_err(wrong)?;
     }
     draft.command_line(args)?;
@@ -160,11 +142,10 @@ impl Default for Settings {
             base_port: 49152,
             max_port: 65535,
             remote_commands: true,
-            valgrind: Valgrind::No,
+            valgrind: None,
             regenerate_and_exit: false,
             allow_insecure: true,
             keepalive: Keepalive::default(),
-            snap_brick_path: None,
             other_options: Vec::new(),
             coordinator: CoordinatorSettings::default(),
             mistake: None,
@@ -212,15 +193,13 @@ impl Draft {
             "event-threads" => drop(within(key, value, 1, 32)?),
             "ping-timeout" => check_seconds(key, value, 300)?,
             "transport.listen-backlog" => drop(within(key, value, 0, u32::MAX)?),
-            "snap-brick-path" => set.snap_brick_path = Some(path(key, value)?),
+            "snap-brick-path" => drop(path(key, value)?),
             _ => set.other_options.push((key.to_owned(), value.to_owned())),
         }
         Ok(())
     }
 
-    fn file(&mut self, file: FileSettings) -> Result<(), SettingsError> {
-        let wrong =
-            |what| SettingsError(format!("glusterd.toml or its environment override: {what}"));
+    fn file(&mut self, file: FileSettings) -> Result<(), String> {
         let set = &mut self.settings;
         let FileSettings { daemon, network, log, coordinator, http, bricks, backup } = file;
         put(&mut set.workdir, daemon.working_directory);
@@ -232,28 +211,28 @@ impl Draft {
         put(&mut set.remote_commands, network.remote_commands);
         set.bind_address = network.bind_address.or(set.bind_address.take());
         if let Some(text) = network.address_family {
-            set.address_family = Some(family("network.address_family", &text).map_err(wrong)?);
+            set.address_family = Some(family("network.address_family", &text)?);
         }
         put(&mut set.logdir, log.directory);
         put(&mut self.log_file, log.file.map(Some));
         put(&mut set.localtime, log.localtime);
         if let Some(text) = log.level {
-            set.log_level = level(&text).map_err(wrong)?;
+            set.log_level = level(&text)?;
         }
         if let Some(text) = log.logger {
-            set.logger = logger(&text).map_err(wrong)?;
+            set.logger = logger(&text)?;
         }
         if let Some(text) = log.format {
-            set.log_format = format(&text).map_err(wrong)?;
+            set.log_format = format(&text)?;
         }
         set.coordinator = coordinator;
-        set.http = HttpSettings::of(http).map_err(wrong)?;
-        set.bricks = brick_settings::read(bricks).map_err(wrong)?;
-        set.dumps = backup_settings::read(backup).map_err(wrong)?;
+        set.http = HttpSettings::of(http)?;
+        set.bricks = brick_settings::read(bricks)?;
+        set.dumps = backup_settings::read(backup)?;
         Ok(())
     }
 
-    fn command_line(&mut self, args: &Args) -> Result<(), SettingsError> {
+    fn command_line(&mut self, args: &Args) -> Result<(), String> {
         let set = &mut self.settings;
         if args.debug {
             set.log_level = LogLevel::Debug;
@@ -262,10 +241,10 @@ impl Draft {
         put(&mut set.log_level, args.log_level);
         put(&mut self.log_file, args.log_file.clone().map(Some));
         if let Some(text) = &args.logger {
-            set.logger = logger(text).map_err(SettingsError)?;
+            set.logger = logger(text)?;
         }
         if let Some(text) = &args.log_format {
-            set.log_format = format(text).map_err(SettingsError)?;
+            set.log_format = format(text)?;
         }
         set.localtime |= args.localtime_logging;
         set.pid_file = args.pid_file.clone();
@@ -277,21 +256,18 @@ impl Draft {
     }
 }
 
-fn finish(draft: Draft) -> Result<Settings, SettingsError> {
+fn finish(draft: Draft) -> Result<Settings, String> {
     let Draft { mut settings, log_file } = draft;
     settings.log_target = match log_file.as_deref() {
         Some("-") => LogTarget::Stderr,
         Some(file) => LogTarget::File(file.into()),
         None => LogTarget::File(settings.logdir.join("glusterd.log")),
     };
-    let wrong = |what: &str| Err(SettingsError(what.to_owned()));
-    if settings.base_port > settings.max_port {
-        return wrong(&format!(
-            "base-port {} is above max-port {}",
-            settings.base_port, settings.max_port
-        ));
+    let (base, max) = (settings.base_port, settings.max_port);
+    if base > max {
+        return Err(format!("base-port {base} is above max-port {max}"));
     }
-    settings.coordinator.check().map_err(SettingsError)?;
+    settings.coordinator.check()?;
     Ok(settings)
 }
 
@@ -334,19 +310,19 @@ fn within(key: &str, text: &str, min: u32, max: u32) -> Result<u32, String> {
     number.ok_or_else(|| format!("{key}: '{text}' is no number from {min} to {max}"))
 }
 
-fn family(key: &str, text: &str) -> Result<AddressFamily, String> {
+fn family(key: &str, text: &str) -> Result<Family, String> {
     match text {
-        "inet" => Ok(AddressFamily::Inet),
-        "inet6" => Ok(AddressFamily::Inet6),
+        "inet" => Ok(Family::Inet),
+        "inet6" => Ok(Family::Inet6),
         _ => Err(format!("{key}: '{text}' is neither inet nor inet6")),
     }
 }
 
-fn valgrind(key: &str, text: &str) -> Result<Valgrind, String> {
+fn valgrind(key: &str, text: &str) -> Result<Option<ValgrindTool>, String> {
     match (text, boolean(text)) {
-        ("memcheck", _) | (_, Some(true)) => Ok(Valgrind::Memcheck),
-        ("drd", _) => Ok(Valgrind::Drd),
-        (_, Some(false)) => Ok(Valgrind::No),
+        ("memcheck", _) | (_, Some(true)) => Ok(Some(ValgrindTool::Memcheck)),
+        ("drd", _) => Ok(Some(ValgrindTool::Drd)),
+        (_, Some(false)) => Ok(None),
         _ => Err(format!("{key}: '{text}' is neither on, off, memcheck nor drd")),
     }
 }
@@ -401,7 +377,7 @@ mod tests {
         volfile: &str,
         toml: &str,
         env: &[(&str, &str)],
-    ) -> Result<Settings, SettingsError> {
+    ) -> Result<Settings, String> {
         let words: Vec<OsString> = std::iter::once("glusterd")
             .chain(line.split_whitespace())
             .map(OsString::from)
@@ -434,7 +410,7 @@ mod tests {
     }
 
     fn refused(line: &str, volfile: &str, toml: &str, want: &str) {
-        let error = merged(line, volfile, toml, &[]).unwrap_err().to_string();
+        let error = merged(line, volfile, toml, &[]).unwrap_err();
         assert!(error.contains(want), "{want} in {error}");
     }
 

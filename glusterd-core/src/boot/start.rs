@@ -23,7 +23,7 @@ use super::fork;
 use super::lifecycle::{Lifecycle, Ready, Waiting};
 use super::log_target::{LogTarget, Logger};
 use super::logging::LogControl;
-use super::settings::{self, Settings, SettingsError, Sources, TOML, VOLFILE};
+use super::settings::{self, Settings, Sources, TOML, VOLFILE};
 use super::signals::Signals;
 use super::usage::UsageError;
 use super::valid_settings::merge_what_is_valid;
@@ -136,14 +136,14 @@ fn load_with(args: &Args, toml: &Path) -> Result<Settings, String> {
         toml: legible.as_deref().map(|text| (toml_name.as_ref(), text)),
         environment: &environment,
     };
-    let merged = toml_text.map_err(SettingsError).and_then(|_| settings::merge(args, sources));
+    let merged = toml_text.and_then(|_| settings::merge(args, sources));
     let mut settings = match merged {
         Ok(settings) => settings,
         Err(mistake) => merge_what_is_valid(args, sources)
             .ok()
             .filter(|settings| has_node(&settings.workdir))
-            .map(|settings| Settings { mistake: Some(mistake.to_string()), ..settings })
-            .ok_or_else(|| mistake.to_string())?,
+            .map(|settings| Settings { mistake: Some(mistake.clone()), ..settings })
+            .ok_or(mistake)?,
     };
     // The daemon's working directory will be `/`.
     settings.pid_file = settings.pid_file.map(absolute);
@@ -189,12 +189,7 @@ where
 {
     let (runtime, lifecycle) = match equip(&settings, &ready) {
         Ok(equipment) => equipment,
-        Err(text) => {
-            if !ready.fail(1, &text) {
-                eprintln!("glusterd: {text}");
-            }
-            return 1;
-        }
+        Err(text) => return tell_failure(&ready, &text),
     };
     let exit = runtime.block_on(supervise(run(settings, lifecycle.clone()), &lifecycle));
     // Blocking work still under way (an fsync, a name look-up) is not waited for.
@@ -224,36 +219,28 @@ fn equip(settings: &Settings, ready: &Ready) -> Result<(Runtime, Lifecycle), Str
     if let Err(text) = limits::raise_open_files() {
         tracing::warn!(msgid = 106_053, "{text}");
     }
-    let equipped =
-        directories::create(settings, has_node).map_err(|error| error.to_string()).and_then(|()| {
-            tracing::info!(
-                msgid = 106_479,
-                "Using {} as working directory",
-                settings.workdir.display()
-            );
-            tracing::info!(
-                msgid = 106_479,
-                "Using {} as pid file working directory",
-                settings.rundir.display()
-            );
-            let history = match CmdHistory::open(&settings.logdir) {
-                Err(error) if !has_node => return Err(format!("cmd_history.log: {error}")),
-                opened => opened.unwrap_or_else(|_| CmdHistory::to_open(&settings.logdir)),
-            };
-            let runtime = runtime().map_err(|error| format!("runtime: {error}"))?;
-            Ok((runtime, history))
-        });
-    match equipped {
-        Ok((runtime, history)) => {
-            let (stop, dump) = (CancellationToken::new(), Arc::new(Notify::new()));
-            Ok((runtime, Lifecycle { ready: ready.clone(), stop, dump, log, history }))
-        }
-        Err(text) => {
-            tracing::error!(critical = true, "{text}");
-            log.flush();
-            Err(text)
-        }
-    }
+    let (runtime, history) = runtime_and_history(settings, has_node).inspect_err(|text| {
+        tracing::error!(critical = true, "{text}");
+        log.flush();
+    })?;
+    let (stop, dump) = (CancellationToken::new(), Arc::new(Notify::new()));
+    Ok((runtime, Lifecycle { ready: ready.clone(), stop, dump, log, history }))
+}
+
+/// Makes the folders first.
+fn runtime_and_history(
+    settings: &Settings,
+    has_node: bool,
+) -> Result<(Runtime, CmdHistory), String> {
+    directories::create(settings, has_node)?;
+    let (work, run) = (settings.workdir.display(), settings.rundir.display());
+    tracing::info!(msgid = 106_479, "Using {work} as working directory");
+    tracing::info!(msgid = 106_479, "Using {run} as pid file working directory");
+    let history = match CmdHistory::open(&settings.logdir) {
+        Err(error) if !has_node => return Err(format!("cmd_history.log: {error}")),
+        opened => opened.unwrap_or_else(|_| CmdHistory::to_open(&settings.logdir)),
+    };
+    Ok((runtime().map_err(|error| format!("runtime: {error}"))?, history))
 }
 
 /// A node that has volumes serves them without its log file as well.
@@ -318,7 +305,12 @@ async fn supervise(
 
 fn give_up(lifecycle: &Lifecycle, text: &str) -> u8 {
     tracing::error!(critical = true, "{text}");
-    if !lifecycle.ready.fail(1, text) {
+    tell_failure(&lifecycle.ready, text)
+}
+
+/// By the waiting parent, or else on standard error; the exit status.
+fn tell_failure(ready: &Ready, text: &str) -> u8 {
+    if !ready.fail(1, text) {
         eprintln!("glusterd: {text}");
     }
     1

@@ -3,7 +3,7 @@
 
 use super::args::Args;
 use super::file_settings::PREFIX;
-use super::settings::{Settings, SettingsError, Sources, merge};
+use super::settings::{Settings, Sources, merge};
 use config::{Config, File, FileFormat};
 use std::collections::HashMap;
 
@@ -11,7 +11,7 @@ use std::collections::HashMap;
 ///
 /// # Errors
 /// The volfile or the command line is wrong.
-pub fn merge_what_is_valid(args: &Args, sources: Sources<'_>) -> Result<Settings, SettingsError> {
+pub fn merge_what_is_valid(args: &Args, sources: Sources<'_>) -> Result<Settings, String> {
     let mut valid = Vec::new();
     let from = |environment: &[(String, String)]| {
         merge(args, Sources { toml: None, environment, ..sources })

@@ -3,6 +3,8 @@
 //! Pure. The URL names files and no secret, so it may be logged.
 
 use crate::boot::{CoordinatorSettings, Settings};
+use crate::serve::listener::Family;
+use backend_local::LocalConfig;
 use coord_api::{Error, ErrorKind, Result};
 
 /// The configured URL, with files of TLS and the password, and the user, as its parameters.
@@ -40,10 +42,7 @@ pub fn has_own_port(settings: &Settings) -> bool {
 
 /// Where the built-in store listens once the node is in a pool with others: where the daemon does.
 pub fn store_listens(settings: &Settings) -> String {
-    let any = match settings.address_family.map(|family| family.name()) {
-        Some("inet6") => "::",
-        _ => "0.0.0.0",
-    };
+    let any = if settings.family() == Family::Inet6 { "::" } else { "0.0.0.0" };
     let bound = settings.bind_address.as_deref().unwrap_or(any);
     settings.coordinator.listen.clone().unwrap_or_else(|| at(settings, bound))
 }
@@ -58,6 +57,12 @@ pub fn store_address(settings: &Settings) -> Option<String> {
         Some(_) => None,
         None => settings.bind_address.as_deref().map(|bound| at(settings, bound)),
     })
+}
+
+/// This node's built-in store, for commands that work on it while the daemon is stopped.
+pub(super) fn stopped_store(settings: &Settings) -> LocalConfig {
+    let address = store_address(settings).unwrap_or_default();
+    LocalConfig { address, ..LocalConfig::new(settings.workdir.join("coordination/local")) }
 }
 
 fn at(settings: &Settings, host: &str) -> String {

@@ -48,8 +48,7 @@ impl RunningDaemon {
     /// # Errors
     /// It does not answer.
     pub async fn status(&self) -> anyhow::Result<ServiceStatus> {
-        let text = self.text(JoinProc::STATUS, b"").await?;
-        serde_json::from_str(&text).context("the answer of glusterd")
+        from_json(&self.text(JoinProc::STATUS, b"").await?)
     }
 
     /// The records of a pool as the text of a backup; of the daemon's own pool if none is named.
@@ -86,6 +85,14 @@ impl RunningDaemon {
             answer => Ok(answer?),
         }
     }
+}
+
+/// What the daemon has answered.
+///
+/// # Errors
+/// It is something else.
+pub fn from_json<T: serde::de::DeserializeOwned>(text: &str) -> anyhow::Result<T> {
+    serde_json::from_str(text).context("the answer of glusterd")
 }
 
 fn read(answer: &[u8]) -> anyhow::Result<String> {

@@ -7,7 +7,8 @@ use crate::membership::IdentityFiles;
 use crate::rpc::cli::{CliProc, PeerListReq};
 use crate::rpc::join::JoinProc;
 use crate::rpc::{ProgramId, Xdr};
-use crate::serve::{Connection, Program, Reject};
+use crate::serve::dispatch::CallResult;
+use crate::serve::{Connection, Program};
 use crate::store::Store;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -58,12 +59,7 @@ impl Program for FirstUse {
         self.program.serves(procedure)
     }
 
-    async fn call(
-        &self,
-        from: &Connection,
-        procedure: u32,
-        arguments: Bytes,
-    ) -> Result<Vec<u8>, Reject> {
+    async fn call(&self, from: &Connection, procedure: u32, arguments: Bytes) -> CallResult {
         if self.names_the_node(procedure, &arguments) {
             let place = *self.store.membership().borrow();
             if let Err(error) = self.identity.write(&*self.host, place).await {

@@ -3,16 +3,16 @@
 //! Works on this node's own data while its daemon is stopped. What is done is in the store itself;
 //! here it is told what would be lost, and noted who has done it.
 
-use super::address::store_address;
+use super::address::stopped_store;
 use super::machine::machine;
 use super::security;
 use crate::boot::{self, CmdHistory, Settings};
 use crate::host::Host;
-use crate::membership::{gone_on, in_other_store, noted_node, running_peers};
+use crate::membership::{CallingEnd, gone_on, in_other_store, noted_node, running_peers};
 use crate::mirror::Mirror;
 use crate::store::View;
 use anyhow::{Context, bail, ensure};
-use backend_local::{ForcedStore, LocalConfig, StoreMember, preview_new_quorum};
+use backend_local::{ForcedStore, StoreMember, preview_new_quorum};
 use std::fmt::Write;
 use std::sync::Arc;
 
@@ -29,10 +29,7 @@ pub async fn force_new_quorum(settings: &Settings, yes: bool) -> anyhow::Result<
         url.as_str() == "local:",
         "the coordination service of this node is {url}, not the built-in store"
     );
-    let config = LocalConfig {
-        address: store_address(settings).unwrap_or_default(),
-        ..LocalConfig::new(settings.workdir.join("coordination/local"))
-    };
+    let config = stopped_store(settings);
     let place = config.dir.display().to_string();
     let refused = async {
         let found = preview_new_quorum(&config).await.context(place.clone())?;
@@ -73,8 +70,7 @@ pub async fn force_new_quorum(settings: &Settings, yes: bool) -> anyhow::Result<
 /// # Errors
 /// Who they are, and what helps.
 pub async fn nobody_has_gone_on(settings: &Settings) -> anyhow::Result<()> {
-    let Some((host, files)) = files_of_node(settings).await? else { return Ok(()) };
-    let here = security::calling_end(settings)?;
+    let Some((host, here, files)) = files_of_node(settings).await? else { return Ok(()) };
     let others = gone_on(&host, &here, &files).await;
     ensure!(others.is_empty(), "others of the pool go on without this node. {}", others.join(" "));
     Ok(())
@@ -86,8 +82,7 @@ async fn is_no_former_store(
     elsewhere: &[String],
     place: &str,
 ) -> anyhow::Result<()> {
-    let Some((host, files)) = files_of_node(settings).await? else { return Ok(()) };
-    let here = security::calling_end(settings)?;
+    let Some((host, here, files)) = files_of_node(settings).await? else { return Ok(()) };
     let others = in_other_store(&host, &here, &files, elsewhere).await.join(", ");
     ensure!(
         others.is_empty(),
@@ -102,8 +97,7 @@ async fn is_no_former_store(
 /// # Errors
 /// The members whose daemons run.
 pub async fn nobody_else_runs(settings: &Settings) -> anyhow::Result<()> {
-    let Some((host, files)) = files_of_node(settings).await? else { return Ok(()) };
-    let here = security::calling_end(settings)?;
+    let Some((host, here, files)) = files_of_node(settings).await? else { return Ok(()) };
     let others = running_peers(&host, &here, &files).await;
     ensure!(
         others.is_empty(),
@@ -113,13 +107,15 @@ pub async fn nobody_else_runs(settings: &Settings) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// `None`: they do not say which node this is.
-async fn files_of_node(settings: &Settings) -> anyhow::Result<Option<(Arc<dyn Host>, View)>> {
+/// With the means to call the peers that they name. `None`: they do not say which node this is.
+async fn files_of_node(
+    settings: &Settings,
+) -> anyhow::Result<Option<(Arc<dyn Host>, CallingEnd, View)>> {
     let host: Arc<dyn Host> = Arc::new(machine(settings));
     let Some(me) = noted_node(&*host).await else { return Ok(None) };
     let mirror = Mirror::new(settings.workdir.clone(), None);
     let files = tokio::task::spawn_blocking(move || mirror.load(me)).await?.view;
-    Ok(Some((host, files)))
+    Ok(Some((host, security::calling_end(settings)?, files)))
 }
 
 fn sole() -> String {
@@ -129,10 +125,8 @@ fn sole() -> String {
 }
 
 fn outlook(found: &ForcedStore) -> String {
-    let mut text = String::new();
     let written = found.written.map(|time| boot::stamp(time, false)).unwrap_or_default();
-    let _ = write!(
-        text,
+    let mut text = format!(
         "With --yes this node becomes the only master of the built-in store, with the {} changes \
          that it has, last written {written}.\nMembers as it knows them:\n",
         found.changes

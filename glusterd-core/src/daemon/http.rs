@@ -2,7 +2,6 @@
 
 use super::parts::DaemonParts;
 use crate::boot::HttpSettings;
-use crate::host::Host;
 use crate::http::{self, AccessRules, HttpContext, HttpEndpoint, LookGate};
 use crate::serve::Commands;
 use std::sync::Arc;
@@ -11,7 +10,6 @@ use tokio_util::sync::CancellationToken;
 /// Begins to serve, if the settings want it.
 pub async fn serve(
     settings: &HttpSettings,
-    host: &Arc<dyn Host>,
     parts: &DaemonParts,
     commands: Arc<Commands>,
     stop: &CancellationToken,
@@ -28,7 +26,7 @@ pub async fn serve(
         awaited: Arc::default(),
     };
     let access = AccessRules {
-        host: host.clone(),
+        host: parts.local.host.clone(),
         token_file: settings.token_file.clone(),
         is_local: address.ip().is_loopback(),
     };

@@ -19,11 +19,7 @@ pub fn supervisor(
         global_threading: settings.global_threading,
         io_engine: settings.io_engine.clone(),
         syslog: settings.logger == boot::Logger::Syslog,
-        valgrind: match settings.valgrind {
-            boot::Valgrind::No => None,
-            boot::Valgrind::Memcheck => Some(supervise::ValgrindTool::Memcheck),
-            boot::Valgrind::Drd => Some(supervise::ValgrindTool::Drd),
-        },
+        valgrind: settings.valgrind,
     };
     Supervisor::new(host.clone(), process_client, ports.clone(), shown)
 }

@@ -51,7 +51,7 @@ use crate::model::set_daemon_port;
 use crate::ops::NodeStatus;
 use crate::serve::cli::CliProgram;
 use crate::serve::handshake::Handshake;
-use crate::serve::listener::{Family, Security};
+use crate::serve::listener::Security;
 use crate::serve::operators::Operators;
 use crate::serve::origin::{Origins, by_loopback};
 use crate::serve::portmap::Portmap;
@@ -137,27 +137,17 @@ pub async fn run(settings: Settings, lifecycle: Lifecycle, open: Open) -> anyhow
         without_parameters(&settings.coordinator.url)
     );
     let process_client = Arc::new(SocketClient::default());
-    let (host_too, tls_too) = (host.clone(), tls.clone());
-    let member_client = Arc::new(PeerPort {
-        host: host.clone(),
-        here: CallingEnd { tls: tls.clone(), bind_address: settings.bind_address.clone() },
-    });
-    let dependencies = Dependencies {
-        host: host_too,
-        process_client,
-        member_client,
-        coordinator,
-        identity,
-        own_store,
-        tls: tls_too,
-    };
+    let here = CallingEnd { tls: tls.clone(), bind_address: settings.bind_address.clone() };
+    let member_client = Arc::new(PeerPort { host: host.clone(), here });
+    let dependencies =
+        Dependencies { host, process_client, member_client, coordinator, identity, own_store, tls };
     let parts = DaemonParts::assemble(&settings, dependencies).await?;
-    if tls.is_none() && parts.store.view().others().next().is_some() {
+    if parts.local.calling_end.tls.is_none() && parts.store.view().others().next().is_some() {
         tracing::warn!("{}", security::trust(false));
     }
     let (url, workdir) = (settings.coordinator.url.clone(), settings.workdir.clone());
     tokio::spawn(backends::end_former_part(parts.store.clone(), url, workdir));
-    Daemon { settings, lifecycle, host, parts }.serve(sockets).await
+    Daemon { settings, lifecycle, parts }.serve(sockets).await
 }
 
 /// A command of the program itself; returns what to print.
@@ -254,13 +244,12 @@ async fn listen(
 struct Daemon {
     settings: Settings,
     lifecycle: Lifecycle,
-    host: Arc<dyn Host>,
     parts: DaemonParts,
 }
 
 impl Daemon {
     async fn serve(self, sockets: Sockets) -> anyhow::Result<()> {
-        let parts = &self.parts;
+        let (parts, host) = (&self.parts, &self.parts.local.host);
         let log = Arc::new(History(self.lifecycle.history.clone()));
         let commands = Arc::new(Commands::new(parts.engine.clone(), log));
         let cli = self.cli_program(&commands);
@@ -276,7 +265,7 @@ impl Daemon {
         });
         let unix_table = tables::unix(cli.clone(), handshake.clone(), join.clone(), operators);
         let remote = self.settings.remote_commands.then_some(cli);
-        let peers = StockPeers::all(&parts.store, &self.host, &parts.members);
+        let peers = StockPeers::all(&parts.store, host, &parts.members);
         let tcp_table = tables::tcp(peers, remote, portmap, handshake, join);
         let tcp_table = Arc::new(match self.settings.allow_insecure {
             true => tcp_table,
@@ -289,7 +278,7 @@ impl Daemon {
             ListenerLimits::default(),
             stop.clone(),
         );
-        let origins = Origins::new(self.host.clone(), parts.members.clone());
+        let origins = Origins::new(host.clone(), parts.members.clone());
         // Set once: here.
         sockets.origins.set(origins).ok();
         tokio::spawn(parts.members.clone().keep());
@@ -306,7 +295,7 @@ impl Daemon {
         }
         let ttl = Duration::from_secs(self.settings.coordinator.session_ttl_s.into());
         let announced = parts.take_part(ttl, stop.clone());
-        http::serve(&self.settings.http, &self.host, parts, commands, &stop).await;
+        http::serve(&self.settings.http, parts, commands, &stop).await;
         self.lifecycle.ready.signal()?;
         tokio::spawn(membership::tell_outages(
             parts.store.clone(),
@@ -330,13 +319,14 @@ impl Daemon {
     }
 
     fn cli_program(&self, commands: &Arc<Commands>) -> Arc<dyn Program> {
-        let mounts = MountBroker::open(self.host.clone(), &self.settings.other_options);
+        let mounts = MountBroker::open(self.parts.local.host.clone(), &self.settings.other_options);
         self.parts.first_use(Arc::new(CliProgram::new(commands.clone(), mounts)))
     }
 
     /// SIGUSR1.
     async fn dump(&self) {
-        let (view, dirs) = (self.parts.store.view(), self.host.dirs());
+        let host = &self.parts.local.host;
+        let (view, dirs) = (self.parts.store.view(), host.dirs());
         let mut online = Online::default();
         for volume in view.started() {
             let status = NodeStatus::observed(&self.parts.supervisor, &view, volume.name.as_str());
@@ -347,8 +337,8 @@ impl Daemon {
         let (ports, connections) = (&self.parts.ports, &self.parts.connections);
         let stamp = boot::stamp(std::time::SystemTime::now(), false);
         let text = statedump::text(&view, &dirs.work, online, ports, connections, &stamp);
-        let path = statedump::file_name(&dirs.run, std::process::id(), self.host.unix_time_s());
-        if let Err(error) = self.host.overwrite(&path, text.as_bytes()).await {
+        let path = statedump::file_name(&dirs.run, std::process::id(), host.unix_time_s());
+        if let Err(error) = host.overwrite(&path, text.as_bytes()).await {
             tracing::error!(path, %error, "the state dump is not written");
         }
     }
@@ -357,14 +347,9 @@ impl Daemon {
 fn endpoint(settings: &Settings) -> TcpEndpoint {
     TcpEndpoint {
         bind_address: settings.bind_address.clone(),
-        family: match settings.address_family.map(|family| family.name()) {
-            Some("inet6") => Family::Inet6,
-            _ => Family::Inet,
-        },
+        family: settings.family(),
         port: settings.listen_port,
-        keepalive_idle: Duration::from_secs(settings.keepalive.time_s.into()),
-        keepalive_interval: Duration::from_secs(settings.keepalive.interval_s.into()),
-        keepalive_count: settings.keepalive.count,
+        keepalive: settings.keepalive,
     }
 }
 

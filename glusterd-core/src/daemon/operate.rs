@@ -1,7 +1,7 @@
 //! `glusterd health` and its like, carried out by the running daemon.
 
 use super::answer;
-use super::ask::{NOT_HERE, RunningDaemon};
+use super::ask::{NOT_HERE, RunningDaemon, from_json};
 use super::replace::replace_node;
 use crate::boot::{BrickCommand, CommandOutput, NodeCommand, OperatorCommand, Settings};
 use crate::health::{PoolHealth, Severity};
@@ -18,7 +18,6 @@ use std::fmt::Write;
 
 /// Exit status where nobody can say how the pool is.
 const UNKNOWN: u8 = 3;
-const ODD: &str = "the answer of glusterd";
 
 /// Does what the command says; returns what to print.
 ///
@@ -30,22 +29,19 @@ pub async fn operate(
     json: bool,
 ) -> anyhow::Result<CommandOutput> {
     match command {
-        OperatorCommand::Health => {
-            Ok(health(settings, json).await.unwrap_or_else(|why| {
-                // A script takes 1 for a warning.
-                if json {
-                    return answer::failure(&why, UNKNOWN);
-                }
-                CommandOutput {
-                    text: format!("It is not known how the pool is: {why:#}\n"),
-                    exit: UNKNOWN,
-                }
-            }))
-        }
+        OperatorCommand::Health => Ok(match health(settings, json).await {
+            Ok(output) => output,
+            // A script takes 1 for a warning.
+            Err(why) if json => answer::failure(&why, UNKNOWN),
+            Err(why) => {
+                let text = format!("It is not known how the pool is: {why:#}\n");
+                CommandOutput { text, exit: UNKNOWN }
+            }
+        }),
         OperatorCommand::History { volume, last } => {
             let asked = HistoryReq { volume: volume.unwrap_or_default() }.to_bytes();
             let text = ask(settings, OperatorProc::HISTORY, &asked).await?;
-            let mut found: Vec<HistoryEntry> = serde_json::from_str(&text).context(ODD)?;
+            let mut found: Vec<HistoryEntry> = from_json(&text)?;
             found.truncate(last);
             Ok(match json {
                 true => serde_json::to_string_pretty(&found)? + "\n",
@@ -81,7 +77,7 @@ fn told<T: DeserializeOwned>(
 ) -> anyhow::Result<CommandOutput> {
     Ok(match json {
         true => answer + "\n",
-        false => words(serde_json::from_str(&answer).context(ODD)?),
+        false => words(from_json(&answer)?),
     }
     .into())
 }
@@ -157,7 +153,7 @@ fn changes(entry: &HistoryEntry) -> String {
 
 async fn health(settings: &Settings, json: bool) -> anyhow::Result<CommandOutput> {
     let text = ask(settings, OperatorProc::HEALTH, b"").await?;
-    let health: PoolHealth = serde_json::from_str(&text).context(ODD)?;
+    let health: PoolHealth = from_json(&text)?;
     let exit = match health.worst() {
         None | Some(Severity::Notice) if health.at == 0 => UNKNOWN,
         None | Some(Severity::Notice) => 0,

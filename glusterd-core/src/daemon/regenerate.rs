@@ -5,10 +5,10 @@
 //!
 //! Facts: stock ends by a TERM to itself, with exit status 15; with 1 beside a running daemon (v10.3).
 
+use super::machine::installed_mirror;
 use crate::boot::{Lifecycle, Settings};
-use crate::host::{Host, installed_release};
+use crate::host::Host;
 use crate::membership;
-use crate::mirror::Mirror;
 use crate::serve::Listener;
 
 /// # Errors
@@ -20,8 +20,7 @@ pub async fn regenerate(
 ) -> anyhow::Result<()> {
     let _nobody_else = Listener::unix(&settings.sockfile).await?;
     let identity = membership::load_or_create(host).await?;
-    let mirror = Mirror::new(settings.workdir.clone(), settings.bind_address.clone())
-        .of_release(installed_release(host).await);
+    let mirror = installed_mirror(settings, host).await;
     let report = tokio::task::spawn_blocking(move || {
         let loaded = mirror.load(identity.node);
         let mut report = mirror.regenerate(&loaded.view);

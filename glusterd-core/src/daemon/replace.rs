@@ -1,13 +1,13 @@
 //! `glusterd node replace`: asks the daemon for one step after the other. Before each one it waits until the
 //! bricks have everything that the step relies on.
 
-use super::ask::RunningDaemon;
+use super::ask::{RunningDaemon, from_json};
 use crate::health::{Finding, PoolHealth};
 use crate::host::{Command, Dirs, Host, RealHost};
 use crate::rpc::Xdr;
 use crate::rpc::operate::{OperatorProc, ReplaceNodeReq};
 use crate::serve::replace_node::{AwaitedBricks, NodeReplacement};
-use anyhow::{Context, bail};
+use anyhow::bail;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -35,7 +35,7 @@ pub async fn replace_node(
     json: bool,
 ) -> anyhow::Result<String> {
     let mut text = ask(daemon, old, new, false).await?;
-    let mut now: NodeReplacement = read(&text)?;
+    let mut now: NodeReplacement = from_json(&text)?;
     if !yes {
         return Ok(if json { text + "\n" } else { planned(old, &now) });
     }
@@ -49,7 +49,7 @@ pub async fn replace_node(
             break;
         }
         text = ask(daemon, old, new, true).await?;
-        now = read(&text)?;
+        now = from_json(&text)?;
         match (&now.done, json) {
             (_, true) => println!("{text}"),
             (Some(done), false) => println!("gluster {done}"),
@@ -66,10 +66,6 @@ pub async fn replace_node(
 async fn ask(daemon: &RunningDaemon, old: &str, new: &str, yes: bool) -> anyhow::Result<String> {
     let asked = ReplaceNodeReq { old: old.to_owned(), new: new.to_owned(), yes: u32::from(yes) };
     daemon.operate(OperatorProc::REPLACE_NODE, &asked.to_bytes()).await
-}
-
-fn read<T: serde::de::DeserializeOwned>(text: &str) -> anyhow::Result<T> {
-    serde_json::from_str(text).context("the answer of glusterd")
 }
 
 fn planned(old: &str, plan: &NodeReplacement) -> String {
@@ -94,7 +90,7 @@ async fn healed(daemon: &RunningDaemon, awaited: &AwaitedBricks, json: bool) -> 
     let (mut whole, mut unchanged, mut last) = (0, 0, Vec::new());
     while whole < LOOKS && !all.is_empty() {
         sleep(LOOK).await;
-        let health: PoolHealth = read(&daemon.operate(OperatorProc::HEALTH, b"").await?)?;
+        let health: PoolHealth = from_json(&daemon.operate(OperatorProc::HEALTH, b"").await?)?;
         let found = waiting(&health.findings, &all);
         whole = if found.is_empty() { whole + 1 } else { 0 };
         if let Some(first) = found.first().filter(|_| !json) {

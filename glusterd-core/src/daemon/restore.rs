@@ -1,6 +1,6 @@
 //! `glusterd coordinator restore`: a pool comes back from a backup, while its bricks run on.
 
-use super::address::store_address;
+use super::address::stopped_store;
 use super::answer::CommandAnswer;
 use super::backup::{count_as_newer, keep_others, keep_snapshots};
 use super::dump_file::load;
@@ -13,7 +13,6 @@ use crate::model::{NodeId, SnapshotName, VolumeName};
 use crate::store::transfer::Records;
 use crate::store::{Pool, PoolMembership};
 use anyhow::{Context, bail};
-use backend_local::LocalConfig;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -140,10 +139,7 @@ impl Relocation {
     async fn take_store_over(&self, replace: bool) -> anyhow::Result<bool> {
         const STOPPED: &str =
             "a backup is restored while glusterd is stopped on all nodes of the pool";
-        let config = LocalConfig {
-            address: store_address(&self.settings).unwrap_or_default(),
-            ..LocalConfig::new(self.settings.workdir.join("coordination/local"))
-        };
+        let config = stopped_store(&self.settings);
         if replace {
             nobody_has_gone_on(&self.settings).await.context(STOPPED)?;
         }

@@ -10,7 +10,6 @@ use crate::rpc::header::{Call, Outcome};
 use crate::rpc::{ProgramId, XdrError};
 use async_trait::async_trait;
 use bytes::Bytes;
-use std::fmt;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tracing::warn;
@@ -204,11 +203,5 @@ impl Table {
             return Err(Outcome::ProgramMismatch { low: 0, high: 0 });
         }
         Err(Outcome::ProgramUnavailable)
-    }
-}
-
-impl fmt::Debug for Table {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.programs().map(|program| program.name())).finish()
     }
 }

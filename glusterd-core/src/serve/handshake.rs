@@ -99,17 +99,13 @@ impl Handshake {
             return Err(EINVAL);
         }
         let name = asked.key.strip_prefix('/').unwrap_or(&asked.key);
-        let versions = op_versions(&asked.xdata);
-        let (min, max) = versions.unwrap_or((1, 1));
-        if versions.is_none() {
-            return Err(ENOENT);
-        }
-        let spec = match self.supported(from, name, asked, (min, max)).await? {
+        let versions = op_versions(&asked.xdata).ok_or(ENOENT)?;
+        let spec = match self.supported(from, name, asked, versions).await? {
             Some(spec) => spec,
             None => {
                 // Of a volume that another node has just made, maybe.
                 self.source.catch_up().await;
-                self.supported(from, name, asked, (min, max)).await?.ok_or(ENOENT)?
+                self.supported(from, name, asked, versions).await?.ok_or(ENOENT)?
             }
         };
         let mut extra = Dict::new();
@@ -182,7 +178,7 @@ impl Handshake {
 
     /// `op_errno` is ENOENT even when all is well, as in stock.
     fn volume_info(&self, asked: &InfoReq) -> InfoRsp {
-        let Some(dict) = Dict::decode_or_empty(&asked.dict).ok() else {
+        let Ok(dict) = Dict::decode_or_empty(&asked.dict) else {
             return refused(EINVAL);
         };
         let Some(flags) = dict.int::<i32>("flags") else { return refused(ENOENT) };

@@ -9,9 +9,9 @@ use super::ListenerLimits;
 use super::admission::Admission;
 use super::connection;
 use super::dispatch::Table;
+use super::keepalive::Keepalive;
 use super::origin::{Origin, OriginOf, OtherEnd, by_loopback};
 use super::registry::{ConnectionPeer, Connections};
-use crate::model::DAEMON_PORT;
 use async_trait::async_trait;
 use rustix::net::sockopt;
 use std::fs;
@@ -70,30 +70,25 @@ pub enum Family {
     Inet6,
 }
 
+impl Family {
+    /// The word stock uses.
+    pub fn name(self) -> &'static str {
+        match self {
+            Family::Inet => "inet",
+            Family::Inet6 => "inet6",
+        }
+    }
+}
+
 /// Where and how to listen on TCP.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TcpEndpoint {
     /// An address or a host name; `None` is every address of `family`.
     pub bind_address: Option<String>,
     pub family: Family,
     /// 0 takes any, for tests.
     pub port: u16,
-    pub keepalive_idle: Duration,
-    pub keepalive_interval: Duration,
-    pub keepalive_count: u32,
-}
-
-impl Default for TcpEndpoint {
-    fn default() -> TcpEndpoint {
-        TcpEndpoint {
-            bind_address: None,
-            family: Family::Inet,
-            port: DAEMON_PORT,
-            keepalive_idle: Duration::from_secs(10),
-            keepalive_interval: Duration::from_secs(2),
-            keepalive_count: 9,
-        }
-    }
+    pub keepalive: Keepalive,
 }
 
 /// A stream, whatever it is made of.
@@ -123,12 +118,12 @@ pub struct Listener {
 
 enum Socket {
     Unix(UnixListener),
-    Tcp(TcpListener, TcpEndpoint, Arc<dyn Security>),
+    Tcp(TcpListener, Keepalive, Arc<dyn Security>),
 }
 
 enum Accepted {
     Unix(UnixStream),
-    Tcp(TcpStream, SocketAddr),
+    Tcp(TcpStream, SocketAddr, Keepalive, Arc<dyn Security>),
 }
 
 impl Listener {
@@ -159,10 +154,7 @@ impl Listener {
     ) -> Result<Listener, ListenError> {
         let place =
             format!("{}:{}", endpoint.bind_address.as_deref().unwrap_or("*"), endpoint.port);
-        let address = match resolve(&endpoint).await {
-            Ok(address) => address,
-            Err(source) => return Err(failed(place, source)),
-        };
+        let address = resolve(&endpoint).await.map_err(|source| failed(place.clone(), source))?;
         let bound = match bind_tcp(address) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
                 sleep(BUSY_RETRY).await;
@@ -171,7 +163,7 @@ impl Listener {
             other => other,
         };
         let bound = bound.map_err(|source| failed(place, source))?;
-        let socket = Socket::Tcp(bound, endpoint, security);
+        let socket = Socket::Tcp(bound, endpoint.keepalive, security);
         Ok(Listener { socket, origin_of: Arc::new(by_loopback) })
     }
 
@@ -236,7 +228,7 @@ impl Listener {
                 warn!(peer = %ends.0, "too many connections, this one is closed");
                 continue;
             };
-            let opened = self.open(accepted);
+            let opened = accepted.open();
             let (mut service, admission) = (service.clone(), admission.clone());
             tokio::spawn(async move {
                 let waits = service.borrow().is_none();
@@ -269,48 +261,33 @@ impl Listener {
 
     async fn accept(&self) -> io::Result<Accepted> {
         match &self.socket {
-            Socket::Unix(listener) => {
-                listener.accept().await.map(|(stream, _)| Accepted::Unix(stream))
-            }
-            Socket::Tcp(listener, ..) => {
-                listener.accept().await.map(|(stream, peer)| Accepted::Tcp(stream, peer))
+            Socket::Unix(listener) => Ok(Accepted::Unix(listener.accept().await?.0)),
+            Socket::Tcp(listener, keepalive, security) => {
+                let (stream, peer) = listener.accept().await?;
+                Ok(Accepted::Tcp(stream, peer, *keepalive, security.clone()))
             }
         }
     }
+}
 
+impl Accepted {
     /// What is left to do before records flow; done in the connection's own task.
-    fn open(
-        &self,
-        accepted: Accepted,
-    ) -> impl Future<Output = Option<Box<dyn Stream>>> + Send + use<> {
-        let tcp = match &self.socket {
-            Socket::Unix(_) => None,
-            Socket::Tcp(_, endpoint, security) => Some((endpoint.clone(), security.clone())),
+    async fn open(self) -> Option<Box<dyn Stream>> {
+        let (stream, address, keepalive, security) = match self {
+            Accepted::Unix(stream) => return Some(Box::new(stream)),
+            Accepted::Tcp(stream, peer, keepalive, security) => (stream, peer, keepalive, security),
         };
-        async move {
-            match (accepted, tcp) {
-                (Accepted::Tcp(stream, address), Some((endpoint, security))) => {
-                    if let Err(error) = tune(&stream, &endpoint) {
-                        debug!(peer = %address, %error, "connection gone before it was served");
-                        return None;
-                    }
-                    match timeout(SECURITY_TIMEOUT, security.secure(stream)).await {
-                        Ok(Ok(stream)) => stream,
-                        // A member that dials several masters at once hangs up on all but one.
-                        Ok(Err(error))
-                            if matches!(error.kind(), NotConnected | ConnectionReset) =>
-                        {
-                            None
-                        }
-                        Ok(Err(error)) => {
-                            warn!(peer = %address, %error, "a connection could not be secured");
-                            None
-                        }
-                        Err(_) => None,
-                    }
-                }
-                (Accepted::Unix(stream), _) => Some(Box::new(stream) as Box<dyn Stream>),
-                (Accepted::Tcp(..), None) => None,
+        if let Err(error) = tune(&stream, keepalive) {
+            debug!(peer = %address, %error, "connection gone before it was served");
+            return None;
+        }
+        match timeout(SECURITY_TIMEOUT, security.secure(stream)).await.ok()? {
+            Ok(stream) => stream,
+            // A member that dials several masters at once hangs up on all but one.
+            Err(error) if matches!(error.kind(), NotConnected | ConnectionReset) => None,
+            Err(error) => {
+                warn!(peer = %address, %error, "a connection could not be secured");
+                None
             }
         }
     }
@@ -334,7 +311,7 @@ async fn until_refused(path: &Path) -> io::ErrorKind {
 fn ends(accepted: &Accepted) -> (ConnectionPeer, Option<SocketAddr>) {
     match accepted {
         Accepted::Unix(_) => (ConnectionPeer::Unix, None),
-        Accepted::Tcp(stream, peer) => (ConnectionPeer::Tcp(*peer), stream.local_addr().ok()),
+        Accepted::Tcp(stream, peer, ..) => (ConnectionPeer::Tcp(*peer), stream.local_addr().ok()),
     }
 }
 
@@ -382,12 +359,12 @@ fn bind_tcp(address: SocketAddr) -> io::Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
-fn tune(stream: &TcpStream, endpoint: &TcpEndpoint) -> io::Result<()> {
+fn tune(stream: &TcpStream, keepalive: Keepalive) -> io::Result<()> {
     stream.set_nodelay(true)?;
     sockopt::set_socket_keepalive(stream, true)?;
-    sockopt::set_tcp_keepidle(stream, endpoint.keepalive_idle)?;
-    sockopt::set_tcp_keepintvl(stream, endpoint.keepalive_interval)?;
-    sockopt::set_tcp_keepcnt(stream, endpoint.keepalive_count)?;
+    sockopt::set_tcp_keepidle(stream, Duration::from_secs(keepalive.time_s.into()))?;
+    sockopt::set_tcp_keepintvl(stream, Duration::from_secs(keepalive.interval_s.into()))?;
+    sockopt::set_tcp_keepcnt(stream, keepalive.count)?;
     sockopt::set_tcp_user_timeout(stream, USER_TIMEOUT_MS)?;
     Ok(())
 }

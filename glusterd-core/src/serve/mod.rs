@@ -19,6 +19,7 @@ pub mod dispatch;
 pub mod dump;
 pub mod handshake;
 pub mod join;
+pub mod keepalive;
 pub mod listener;
 pub mod operators;
 pub mod origin;

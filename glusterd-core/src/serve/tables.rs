@@ -20,16 +20,9 @@ pub fn tcp(
     handshake: Arc<dyn Program>,
     join: Arc<dyn Program>,
 ) -> Table {
-    let join = Arc::new(Narrowed {
-        program: join,
-        name: "Built-in store join",
-        procedures: JoinProc::OF_NODES.iter().map(|procedure| procedure.0).collect(),
-    });
-    let procedures = CliProc::READ_ONLY.iter().map(|procedure| procedure.0).collect();
-    let read_only = cli.map(|program| {
-        let name = "GlusterD svc cli read-only";
-        Arc::new(Narrowed { program, name, procedures }) as Arc<dyn Program>
-    });
+    let join = narrowed(join, "Built-in store join", JoinProc::OF_NODES.iter().map(|it| it.0));
+    let reading = CliProc::READ_ONLY.iter().map(|it| it.0);
+    let read_only = cli.map(|cli| narrowed(cli, "GlusterD svc cli read-only", reading));
     let [friend, mgmt, mgmt_v3, mgmt_handshake] = stock_peers;
     let rest = [mgmt, mgmt_v3, portmap, handshake, mgmt_handshake, join];
     Table::new(std::iter::once(friend).chain(read_only).chain(rest).collect())
@@ -43,17 +36,19 @@ pub fn unix(
     join: Arc<dyn Program>,
     operators: Arc<dyn Program>,
 ) -> Table {
-    let getspec = Narrowed {
-        program: handshake,
-        name: "Gluster Handshake (CLI Getspec)",
-        procedures: vec![HandshakeProc::GETSPEC.0],
-    };
-    let admin = Narrowed {
-        program: join,
-        name: "Coordination service administration",
-        procedures: JoinProc::OF_ADMINISTRATORS.iter().map(|procedure| procedure.0).collect(),
-    };
-    Table::new(vec![cli, Arc::new(getspec), Arc::new(admin), operators])
+    let getspec =
+        narrowed(handshake, "Gluster Handshake (CLI Getspec)", [HandshakeProc::GETSPEC.0]);
+    let of_admin = JoinProc::OF_ADMINISTRATORS.iter().map(|it| it.0);
+    let admin = narrowed(join, "Coordination service administration", of_admin);
+    Table::new(vec![cli, getspec, admin, operators])
+}
+
+fn narrowed(
+    program: Arc<dyn Program>,
+    name: &'static str,
+    procedures: impl IntoIterator<Item = u32>,
+) -> Arc<dyn Program> {
+    Arc::new(Narrowed { program, name, procedures: procedures.into_iter().collect() })
 }
 
 #[cfg(test)]

@@ -7,13 +7,13 @@ mod judge;
 
 use super::answer::{CommandAnswer, ToLookAt};
 use super::backends::OpenUrl;
+use super::machine::installed_mirror;
 use super::peer_machine::{ASKED_AT_ONCE_MAX, machine_of, peer_port};
 use super::security;
 use super::status::service_status;
 use crate::boot::Settings;
-use crate::host::installed_release;
 use crate::membership::{PeerPort, RemoteDaemon, ServiceStatus, noted_node, noted_service};
-use crate::mirror::{Loaded, Mirror};
+use crate::mirror::Loaded;
 use crate::model::{NodeId, Peer, daemon_port};
 use coord_api::without_parameters;
 use futures_util::{StreamExt, stream};
@@ -27,8 +27,7 @@ use serde_json::json;
 pub async fn check(settings: &Settings, open: OpenUrl) -> anyhow::Result<CommandAnswer> {
     let client = peer_port(settings)?;
     let me = noted_node(&*client.host).await.unwrap_or_else(NodeId::fresh);
-    let mirror = Mirror::new(settings.workdir.clone(), settings.bind_address.clone())
-        .of_release(installed_release(&*client.host).await);
+    let mirror = installed_mirror(settings, &*client.host).await;
     let loaded = tokio::task::spawn_blocking(move || mirror.load(me)).await?;
     let peers = stream::iter(loaded.view.others()).map(|peer| find(&client, me, peer));
     let peers: Vec<_> = peers.buffered(ASKED_AT_ONCE_MAX).collect().await;
