@@ -7,24 +7,25 @@ use super::decision::Decisions;
 use super::first_use::FirstUse;
 use super::launch::supervisor;
 use super::lineage::Lineage;
+use super::machine::installed_mirror;
 use super::security;
 use super::takeover::Takeover;
 use crate::boot::Settings;
 use crate::health::{HealthView, Sampler};
-use crate::host::{HookQueue, Host, installed_release};
+use crate::host::{HookQueue, Host};
 use crate::membership::{
     self, Announced, BootstrapState, CallingEnd, Identity, IdentityFiles, JoinResponder,
     MemberClient, Members, OwnStore, PoolBootstrap, ServiceAdmin,
 };
-use crate::mirror::Mirror;
+use crate::mirror::{Loaded, Mirror};
 use crate::ops::{
     BeforeChanges, Clients, Converger, Engine, LocalNode, Mailbox, Marks, NodeInfo, PoolNodes,
     Readers,
 };
-use crate::rpc::Xdr;
 use crate::rpc::callback::{CallbackProc, StatedumpReq};
+use crate::rpc::{Dict, Xdr};
 use crate::serve::join::Join;
-use crate::serve::specs::{CatchUp, FindAddressOwner, MirrorSpecs};
+use crate::serve::specs::MirrorSpecs;
 use crate::serve::{Connection, Connections, Program};
 use crate::store::{Pool, Readiness, Store, View};
 use crate::supervise::ports::Ports;
@@ -83,7 +84,6 @@ pub struct DaemonParts {
     pub(super) identity: Arc<IdentityFiles>,
     /// The pool that stands in this node's own file.
     pub(super) pool: Pool,
-    pub(super) bind_address: Option<String>,
     pub(super) dumps: DumpSchedule,
 }
 
@@ -97,17 +97,8 @@ impl DaemonParts {
         settings: &Settings,
         dependencies: Dependencies,
     ) -> anyhow::Result<DaemonParts> {
-        let Dependencies {
-            host,
-            process_client,
-            member_client,
-            coordinator,
-            identity,
-            own_store,
-            tls,
-        } = dependencies;
-        let mirror = Mirror::new(settings.workdir.clone(), settings.bind_address.clone())
-            .of_release(installed_release(&*host).await);
+        let (host, identity) = (&dependencies.host, dependencies.identity);
+        let mirror = installed_mirror(settings, &**host).await;
         let loaded = {
             let mirror = mirror.clone();
             tokio::task::spawn_blocking(move || mirror.load(identity.node)).await?
@@ -115,21 +106,35 @@ impl DaemonParts {
         for damage in &loaded.damage {
             tracing::warn!(path = %damage.path.display(), reason = damage.reason, "unusable file");
         }
-        let store = Store::open(coordinator, identity.pool, loaded.view.clone());
+        let (reports, unread) = mpsc::channel(REPORTS_MAX);
+        let parts = DaemonParts::new(settings, &dependencies, mirror, &loaded.view, reports);
+        let DaemonParts { store, local, .. } = &parts;
+        let notes = local.marks.left_over().await;
+        parts.takeover(identity, loaded, &settings.coordinator.url).begin().await;
+        tokio::spawn(local.marks.clone().keep(store.clone(), notes));
+        tokio::spawn(remove_unowned(local.clone()));
+        tokio::spawn(TaskTracker::new(store.clone(), parts.supervisor.clone()).run(unread));
+        tokio::spawn(follow_release(store.clone(), host.clone()));
+        Ok(parts)
+    }
+
+    /// `files`: what they say. `reports` takes what rebalance processes say.
+    fn new(
+        settings: &Settings,
+        dependencies: &Dependencies,
+        mirror: Mirror,
+        files: &View,
+        reports: mpsc::Sender<Dict>,
+    ) -> DaemonParts {
+        let Dependencies { host, member_client, coordinator, identity, tls, .. } = dependencies;
+        let store = Store::open(coordinator.clone(), identity.pool, files.clone());
         store.set_readiness(Readiness::Comparing);
-        let connections = Arc::new(Connections::default());
-        let ports = Ports::default();
-        let supervisor = supervisor(settings, &host, process_client, &ports);
-        let announced = connections.clone();
-        let converger = Converger::new(
-            store.clone(),
-            mirror,
-            supervisor.clone(),
-            Box::new(move |readers| announce(&announced, readers)),
-        );
-        converger.remember(&loaded.view);
-        let marks = Arc::new(Marks::new(host.clone()));
-        let site = site(settings, own_store.is_some());
+        let (connections, ports) = (Arc::new(Connections::default()), Ports::default());
+        let supervisor = supervisor(settings, host, dependencies.process_client.clone(), &ports);
+        let told = connections.clone();
+        let announce = Box::new(move |readers| announce(&told, readers));
+        let converger = Converger::new(store.clone(), mirror, supervisor.clone(), announce);
+        converger.remember(files);
         let local = Arc::new(LocalNode {
             store: store.clone(),
             host: host.clone(),
@@ -137,45 +142,56 @@ impl DaemonParts {
             converger: converger.clone(),
             post_hooks: HookQueue::start(host.clone()),
             clients: Arc::new(Connected(connections.clone())),
-            marks: marks.clone(),
+            marks: Arc::new(Marks::new(host.clone())),
             departures: Arc::default(),
             snapshot_work: Arc::default(),
             roots: settings.bricks.clone(),
             trends: Arc::default(),
             bind_address: settings.bind_address.clone(),
-            own_store,
-            calling_end: CallingEnd { tls, bind_address: settings.bind_address.clone() },
+            own_store: dependencies.own_store.clone(),
+            calling_end: CallingEnd {
+                tls: tls.clone(),
+                bind_address: settings.bind_address.clone(),
+            },
         });
         let announced = Arc::new(Announced::default());
         let mailbox = Mailbox::new(store.clone(), announced.clone());
-        let nodes = Arc::new(PoolNodes {
+        let nodes = PoolNodes {
             local: local.clone(),
             mailbox: mailbox.clone(),
             member_client: member_client.clone(),
-        });
-        let files_of_identity = Arc::new(IdentityFiles::new(identity));
-        let engine = Engine::new(store.clone(), nodes, site).before_changes(written_down(
-            &files_of_identity,
-            &host,
-            &store,
-        ));
-        let engine = Arc::new(match local.own_store.clone() {
-            Some(own) => {
-                let store = store.clone();
-                engine.explained_by(Box::new(move || membership::trouble_of_own(&store, &*own)))
-            }
-            None => engine,
-        });
-        let notes = marks.left_over().await;
-        let bootstrap_state = Arc::new(BootstrapState::new(host.clone()));
-        let bootstrap = local.own_store.is_some().then(|| PoolBootstrap {
-            store: store.clone(),
-            host: host.clone(),
-            calling_end: local.calling_end.clone(),
-            bootstrap_state: bootstrap_state.clone(),
-        });
-        let files = Arc::new(loaded.view.clone());
-        let takeover = Takeover {
+        };
+        let identity_files = Arc::new(IdentityFiles::new(*identity));
+        let members = Arc::new(Members::new(store.clone(), host.clone()));
+        let certificates = security::certificates(settings, tls.is_some());
+        let (processes, trends) = (supervisor.clone(), local.trends.clone());
+        DaemonParts {
+            engine: Arc::new(engine(settings, nodes, &identity_files)),
+            specs: Arc::new(specs(local.clone(), members.clone(), reports)),
+            sampler: Sampler::new(store.clone(), host.clone(), processes, certificates, trends),
+            health: HealthView::new(store.clone(), host.clone()),
+            files: Arc::new(files.clone()),
+            bootstrap_state: Arc::new(BootstrapState::new(host.clone())),
+            member_client: member_client.clone(),
+            identity: identity_files,
+            pool: identity.pool,
+            dumps: settings.dumps.clone(),
+            store,
+            converger,
+            connections,
+            supervisor,
+            ports,
+            members,
+            local,
+            mailbox,
+            announced,
+        }
+    }
+
+    /// What compares the files with the coordination service at `url`.
+    fn takeover(&self, identity: Identity, loaded: Loaded, url: &str) -> Takeover {
+        let LocalNode { store, host, own_store, calling_end, .. } = &*self.local;
+        Takeover {
             store: store.clone(),
             identity,
             loaded,
@@ -183,79 +199,26 @@ impl DaemonParts {
             lineage: Lineage {
                 pool: identity.pool,
                 noted: identity.generation,
-                files: files_of_identity.clone(),
+                files: self.identity.clone(),
                 host: host.clone(),
-                url: settings.coordinator.url.clone(),
+                url: url.to_owned(),
             },
-            bootstrap,
-            own_store: local.own_store.clone(),
-            converger: converger.clone(),
-        };
-        takeover.begin().await;
-        tokio::spawn(marks.keep(store.clone(), notes));
-        tokio::spawn(remove_unowned(local.clone()));
-        let (reports, unread) = mpsc::channel(REPORTS_MAX);
-        tokio::spawn(TaskTracker::new(store.clone(), supervisor.clone()).run(unread));
-        tokio::spawn(follow_release(store.clone(), host.clone()));
-        let view = {
-            let (store, converger) = (store.clone(), converger.clone());
-            Arc::new(move || converger.with_kept(&store.view()))
-        };
-        let catch_up: CatchUp = {
-            let local = local.clone();
-            Arc::new(move || {
-                let local = local.clone();
-                Box::pin(async move { local.catch_up().await })
-            })
-        };
-        let members = Arc::new(Members::new(store.clone(), host.clone()));
-        let address_owner: FindAddressOwner = {
-            let members = members.clone();
-            Arc::new(move |ip| {
-                let members = members.clone();
-                Box::pin(async move { members.address_owner(ip).await })
-            })
-        };
-        let certificates = security::certificates(settings, local.calling_end.tls.is_some());
-        let (machine, processes) = (host.clone(), supervisor.clone());
-        let sampler =
-            Sampler::new(store.clone(), machine, processes, certificates, local.trends.clone());
-        let health = HealthView::new(store.clone(), host.clone());
-        let specs = Arc::new(MirrorSpecs::new(
-            view,
-            catch_up,
-            host,
-            converger.mirror().clone(),
-            address_owner,
-            reports,
-        ));
-        Ok(DaemonParts {
-            store,
-            converger,
-            engine,
-            connections,
-            supervisor,
-            ports,
-            specs,
-            members,
-            sampler,
-            health,
-            files,
-            bootstrap_state,
-            local,
-            mailbox,
-            member_client,
-            announced,
-            identity: files_of_identity,
-            pool: identity.pool,
-            bind_address: settings.bind_address.clone(),
-            dumps: settings.dumps.clone(),
-        })
+            bootstrap: own_store.is_some().then(|| PoolBootstrap {
+                store: store.clone(),
+                host: host.clone(),
+                calling_end: calling_end.clone(),
+                bootstrap_state: self.bootstrap_state.clone(),
+            }),
+            own_store: own_store.clone(),
+            converger: self.converger.clone(),
+        }
     }
 
     /// What other nodes' daemons call, and administrators of the coordination service at `url`.
     pub fn join_program(&self, url: &str) -> Join {
-        Join::new(self.join_responder(), self.service_admin(url), self.local.clone())
+        let (store, own) = (self.store.clone(), self.local.own_store.clone());
+        let admin = ServiceAdmin { store, own, url: url.to_owned() };
+        Join { join_responder: self.join_responder(), admin, local: self.local.clone() }
     }
 
     /// This node for those who would like to take it in.
@@ -277,12 +240,6 @@ impl DaemonParts {
         Box::new(move || membership::trouble(&store, own.as_deref()))
     }
 
-    /// What an administrator asks of the coordination service at `url`.
-    fn service_admin(&self, url: &str) -> ServiceAdmin {
-        let (store, own) = (self.store.clone(), self.local.own_store.clone());
-        ServiceAdmin { store, own, url: url.to_owned() }
-    }
-
     /// The program, with this node's identity written down before an answer names it.
     pub fn first_use(&self, program: Arc<dyn Program>) -> Arc<dyn Program> {
         Arc::new(FirstUse {
@@ -294,13 +251,25 @@ impl DaemonParts {
     }
 }
 
+fn engine(settings: &Settings, nodes: PoolNodes, identity: &Arc<IdentityFiles>) -> Engine {
+    let (store, own) = (nodes.local.store.clone(), nodes.local.own_store.clone());
+    let before = written_down(identity.clone(), nodes.local.host.clone(), store.clone());
+    let site = site(settings, own.is_some());
+    let engine = Engine::new(store.clone(), Arc::new(nodes), site).before_changes(before);
+    match own {
+        Some(own) => {
+            engine.explained_by(Box::new(move || membership::trouble_of_own(&store, &*own)))
+        }
+        None => engine,
+    }
+}
+
 /// Before a change makes others remember who this node is.
 fn written_down(
-    identity: &Arc<IdentityFiles>,
-    host: &Arc<dyn Host>,
-    store: &Arc<Store>,
+    identity: Arc<IdentityFiles>,
+    host: Arc<dyn Host>,
+    store: Arc<Store>,
 ) -> BeforeChanges {
-    let (identity, host, store) = (identity.clone(), host.clone(), store.clone());
     Box::new(move || {
         let (identity, host, place) =
             (identity.clone(), host.clone(), *store.membership().borrow());
@@ -309,6 +278,25 @@ fn written_down(
             written.map_err(|error| format!("This node's uuid cannot be written down: {error}"))
         })
     })
+}
+
+fn specs(local: Arc<LocalNode>, members: Arc<Members>, reports: mpsc::Sender<Dict>) -> MirrorSpecs {
+    let (store, converger) = (local.store.clone(), local.converger.clone());
+    MirrorSpecs {
+        host: local.host.clone(),
+        mirror: converger.mirror().clone(),
+        view: Arc::new(move || converger.with_kept(&store.view())),
+        catch_up: Arc::new(move || {
+            let local = local.clone();
+            Box::pin(async move { local.catch_up().await })
+        }),
+        caught_up: Default::default(),
+        address_owner: Arc::new(move |ip| {
+            let members = members.clone();
+            Box::pin(async move { members.address_owner(ip).await })
+        }),
+        reports,
+    }
 }
 
 fn site(settings: &Settings, built_in_store: bool) -> NodeInfo {

@@ -43,7 +43,7 @@ impl DaemonParts {
         tokio::spawn(keep_registered(source, self.announced.subscribe()));
         tokio::spawn(self.local.departures.clone().watch(self.store.subscribe()));
         tokio::spawn(self.mailbox.clone().run(self.local.clone()));
-        let (machine, bound) = (host.clone(), self.bind_address.clone());
+        let (machine, bound) = (host.clone(), self.local.bind_address.clone());
         let here = move || match bound.as_deref().and_then(|bound| bound.parse().ok()) {
             Some(bound) => vec![bound],
             None => machine.own_addresses().unwrap_or_default(),
@@ -69,7 +69,7 @@ impl DaemonParts {
             store: self.store.clone(),
             host: host.clone(),
             identity: self.identity.clone(),
-            bind_address: self.bind_address.clone(),
+            bind_address: self.local.bind_address.clone(),
             ttl,
         };
         tokio::spawn(announcement.keep_up(self.announced.clone(), stop))

@@ -19,16 +19,12 @@ use std::time::Duration;
 
 #[derive(Debug)]
 pub struct Join {
-    join_responder: JoinResponder,
-    admin: ServiceAdmin,
-    local: Arc<LocalNode>,
+    pub join_responder: JoinResponder,
+    pub admin: ServiceAdmin,
+    pub local: Arc<LocalNode>,
 }
 
 impl Join {
-    pub fn new(join_responder: JoinResponder, admin: ServiceAdmin, local: Arc<LocalNode>) -> Join {
-        Join { join_responder, admin, local }
-    }
-
     /// What a member asks that the coordination service did not carry.
     async fn answer(
         &self,
@@ -77,16 +73,21 @@ impl Program for Join {
             JoinProc::GIVE_BACK_VOTE => done(desk.take_vote_back(&node()?, from).await),
             JoinProc::VOLUMES => desk.volumes(&node()?, from).await.to_bytes(),
             JoinProc::REJOIN => done(desk.rejoin(&invitation()?, from).await),
-            JoinProc::ASK => match self.answer(&AskReq::from_bytes(&arguments)?, from).await {
-                Ok(text) => TextRsp { text, ..TextRsp::default() }.to_bytes(),
-                Err(why) => {
-                    let op_errstr = why.to_owned();
-                    TextRsp { op_ret: FAILED, op_errstr, ..TextRsp::default() }.to_bytes()
-                }
-            },
+            JoinProc::ASK => {
+                let answer = self.answer(&AskReq::from_bytes(&arguments)?, from).await;
+                text_response(answer.map_err(str::to_owned)).to_bytes()
+            }
             JoinProc::BEGIN => told(desk.begin(&BeginReq::from_bytes(&arguments)?).await),
             _ => return Err(Reject::ProcedureUnavailable),
         })
+    }
+}
+
+/// A text for programs, or why there is none.
+pub(super) fn text_response(result: Result<String, String>) -> TextRsp {
+    match result {
+        Ok(text) => TextRsp { text, ..TextRsp::default() },
+        Err(op_errstr) => TextRsp { op_ret: FAILED, op_errstr, ..TextRsp::default() },
     }
 }
 

@@ -1,12 +1,13 @@
 //! The operators' program: what `glusterd health` and its like ask the running daemon.
 
 use super::commands::Commands;
-use super::dispatch::{Program, Reject};
+use super::dispatch::{CallResult, Program, Reject};
+use super::join::text_response;
 use super::registry::Connection;
 use crate::health::HealthView;
 use crate::membership::Trouble;
 use crate::model::Refusal;
-use crate::rpc::join::{FAILED, TextRsp};
+use crate::rpc::join::TextRsp;
 use crate::rpc::operate::{
     DeleteBrickReq, HistoryReq, OperatorProc, RenameNodeReq, ReplaceNodeReq, UndoReq,
 };
@@ -41,12 +42,7 @@ impl Program for Operators {
         OperatorProc::ALL.contains(&OperatorProc(procedure))
     }
 
-    async fn call(
-        &self,
-        _: &Connection,
-        procedure: u32,
-        arguments: Bytes,
-    ) -> Result<Vec<u8>, Reject> {
+    async fn call(&self, _: &Connection, procedure: u32, arguments: Bytes) -> CallResult {
         let answer = match OperatorProc(procedure) {
             OperatorProc::NULL => TextRsp::default(),
             OperatorProc::HEALTH => told(Ok(self.health.now((self.trouble)()))),
@@ -75,8 +71,6 @@ impl Program for Operators {
         };
         Ok(answer.to_bytes())
     }
-
-    fn disconnected(&self, _: &Connection) {}
 }
 
 fn by_root() -> ChangeAuthor {
@@ -84,11 +78,6 @@ fn by_root() -> ChangeAuthor {
 }
 
 fn told<T: Serialize>(answer: Result<T, Refusal>) -> TextRsp {
-    match answer {
-        Ok(answer) => {
-            let text = serde_json::to_string(&answer).expect("texts and numbers");
-            TextRsp { text, ..TextRsp::default() }
-        }
-        Err(no) => TextRsp { op_ret: FAILED, op_errstr: no.text, ..TextRsp::default() },
-    }
+    let text = |answer| serde_json::to_string(&answer).expect("texts and numbers");
+    text_response(answer.map(text).map_err(|no| no.text))
 }

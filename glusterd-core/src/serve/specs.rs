@@ -62,38 +62,19 @@ enum VolfileReader {
 #[derive(derive_more::Debug)]
 #[debug("MirrorSpecs({host:?})")]
 pub struct MirrorSpecs {
-    view: CurrentView,
-    catch_up: CatchUp,
-    /// When the last wait began.
-    caught_up: Mutex<Option<Instant>>,
-    host: Arc<dyn Host>,
-    mirror: Mirror,
-    address_owner: FindAddressOwner,
-    reports: mpsc::Sender<Dict>,
+    pub view: CurrentView,
+    pub catch_up: CatchUp,
+    /// When the last wait began; nothing at first.
+    pub caught_up: Mutex<Option<Instant>>,
+    pub host: Arc<dyn Host>,
+    pub mirror: Mirror,
+    pub address_owner: FindAddressOwner,
+    /// Takes what rebalance processes say; when it is full a report is lost, which costs
+    /// nothing: they are asked for their status too.
+    pub reports: mpsc::Sender<Dict>,
 }
 
 impl MirrorSpecs {
-    /// `reports` takes what rebalance processes say; when it is full a report is lost, which costs
-    /// nothing: they are asked for their status too.
-    pub fn new(
-        view: CurrentView,
-        catch_up: CatchUp,
-        host: Arc<dyn Host>,
-        mirror: Mirror,
-        address_owner: FindAddressOwner,
-        reports: mpsc::Sender<Dict>,
-    ) -> MirrorSpecs {
-        MirrorSpecs {
-            view,
-            catch_up,
-            caught_up: Mutex::default(),
-            host,
-            mirror,
-            address_owner,
-            reports,
-        }
-    }
-
     /// Whether the asker is on a machine of the pool. In doubt it is: a brick that gets no volfile
     /// serves nobody.
     async fn is_of_pool(&self, ip: IpAddr) -> bool {
@@ -393,17 +374,8 @@ mod tests {
             };
             Box::pin(std::future::ready(address_owner))
         });
-        (
-            MirrorSpecs::new(
-                view,
-                catch_up,
-                Arc::new(host),
-                Mirror::new("/w", None),
-                address_owner,
-                reports,
-            ),
-            heard,
-        )
+        let (host, mirror, caught_up) = (Arc::new(host), Mirror::new("/w", None), Mutex::default());
+        (MirrorSpecs { view, catch_up, caught_up, host, mirror, address_owner, reports }, heard)
     }
 
     async fn check(files: &[&str], id: &str, from: Connection, expected: Option<&str>) {
