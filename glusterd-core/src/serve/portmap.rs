@@ -44,7 +44,7 @@ impl Portmap {
             warn!(brick, port, peer = %from.peer(), "a sign-in at a port that is none");
             return SigninRsp { op_ret: FAILED, op_errno: 0 };
         };
-        if let Err(full) = self.ports.sign_in(brick, number, Some(from.id())) {
+        if let Err(full) = self.ports.sign_in(brick, number) {
             warn!(brick, port, peer = %from.peer(), %full, "a sign-in that was not taken");
             return SigninRsp { op_ret: FAILED, op_errno: 0 };
         }
@@ -97,10 +97,6 @@ impl Program for Portmap {
             PortmapProc::SIGNOUT => self.sign_out(&SignoutReq::from_bytes(&arguments)?).to_bytes(),
             _ => return Err(Reject::ProcedureUnavailable),
         })
-    }
-
-    fn disconnected(&self, from: &Connection) {
-        self.ports.disconnected(from.id());
     }
 }
 
