@@ -76,22 +76,18 @@ pub fn merge(here: &View, name: &str, there: &ApartConfiguration) -> MergedVolum
             Some(ours) if ours == theirs => continue,
             Some(ours) => {
                 let version = ours.version.max(theirs.version) + 1;
-                let ours = Volume { version, ..(**ours).clone() };
-                merged.edits.push(Edit::PutVolume(Box::new(ours)));
+                merged
+                    .edits
+                    .push(Edit::PutVolume(Box::new(Volume { version, ..(**ours).clone() })));
                 format!(
                     "version {} here, {} on {name}, and they differ; this node's counts",
-                    version_of(here, volume),
-                    theirs.version
+                    ours.version, theirs.version
                 )
             }
         };
         writeln!(merged.text, "  volume {volume}: {what}").expect("a string takes everything");
     }
     merged
-}
-
-fn version_of(view: &View, volume: &VolumeName) -> u32 {
-    view.volumes.get(volume).map_or(0, |volume| volume.version)
 }
 
 #[cfg(test)]

@@ -66,6 +66,12 @@ pub struct Difference {
     pub after: Option<String>,
 }
 
+impl Difference {
+    fn new(volume: &str, what: &str, before: Option<String>, after: Option<String>) -> Difference {
+        Difference { volume: volume.to_owned(), what: what.to_owned(), before, after }
+    }
+}
+
 impl HistoryEntry {
     /// What `edits` change in what `view` shows.
     pub fn of(view: &View, edits: &[Edit], author: &ChangeAuthor, at: u64) -> HistoryEntry {
@@ -145,9 +151,7 @@ pub async fn entries(
 }
 
 fn differences(view: &View, edit: &Edit) -> Vec<Difference> {
-    let pool = |what: &str, before: Option<String>, after: Option<String>| {
-        vec![Difference { volume: String::new(), what: what.to_owned(), before, after }]
-    };
+    let pool = |what, before, after| vec![Difference::new("", what, before, after)];
     let host = |node| view.peers.get(node).and_then(|peer| peer.hostnames.first()).cloned();
     match edit {
         Edit::PutVolume(after) | Edit::TakeVolume(after, _) => {
@@ -189,7 +193,7 @@ fn differences(view: &View, edit: &Edit) -> Vec<Difference> {
 }
 
 fn whole(volume: &str, before: Option<String>, after: Option<String>) -> Difference {
-    Difference { volume: volume.to_owned(), what: "volume".to_owned(), before, after }
+    Difference::new(volume, "volume", before, after)
 }
 
 fn described(volume: &Volume) -> String {
@@ -219,12 +223,7 @@ fn of_volume(before: &Volume, after: &Volume) -> Vec<Difference> {
     ];
     let fixed = fixed.into_iter().filter(|(_, before, after)| before != after);
     let name = after.name.as_str();
-    let fixed = fixed.map(|(what, before, after)| Difference {
-        volume: name.to_owned(),
-        what: what.to_owned(),
-        before,
-        after,
-    });
+    let fixed = fixed.map(|(what, before, after)| Difference::new(name, what, before, after));
     fixed.chain(of_options(name, &before.options, &after.options)).collect()
 }
 
@@ -232,21 +231,15 @@ fn of_pool(before: &Global, after: &Global) -> Vec<Difference> {
     let mut found = of_options("", &before.options, &after.options);
     if before.op_version != after.op_version {
         let (before, after) = (before.op_version.to_string(), after.op_version.to_string());
-        let what = "op-version".to_owned();
-        let difference =
-            Difference { what, before: Some(before), after: Some(after), ..Difference::default() };
-        found.push(difference);
+        found.push(Difference::new("", "op-version", Some(before), Some(after)));
     }
     // Of every volume at once; what each of them had before is not looked at.
     let sweeps = after.sweeps.iter().filter(|sweep| sweep.number > before.swept);
     for sweep in sweeps {
         let SweepChange::Set(pairs) = &sweep.change else { continue };
-        found.extend(pairs.iter().map(|(key, value)| Difference {
-            volume: ALL.to_owned(),
-            what: key.clone(),
-            before: None,
-            after: Some(value.clone()),
-        }));
+        for (key, value) in pairs {
+            found.push(Difference::new(ALL, key, None, Some(value.clone())));
+        }
     }
     found
 }
@@ -255,14 +248,7 @@ fn of_options(volume: &str, before: &OptionList, after: &OptionList) -> Vec<Diff
     let keys: BTreeSet<&str> = before.iter().chain(after.iter()).map(|(key, _)| key).collect();
     let value = |options: &OptionList, key| options.value(key).map(str::to_owned);
     let differs = keys.into_iter().filter(|key| before.value(key) != after.value(key));
-    differs
-        .map(|key| Difference {
-            volume: volume.to_owned(),
-            what: key.to_owned(),
-            before: value(before, key),
-            after: value(after, key),
-        })
-        .collect()
+    differs.map(|key| Difference::new(volume, key, value(before, key), value(after, key))).collect()
 }
 
 #[cfg(test)]
