@@ -279,14 +279,6 @@ impl Store {
         self.reachable.subscribe()
     }
 
-    /// Waits until a view with a live watch, at `revision` or later, is published.
-    pub async fn wait_for(&self, revision: Revision, at_most: Duration) -> Option<VersionedView> {
-        let mut views = self.subscribe();
-        let reached = views
-            .wait_for(|s| s.view.freshness == Freshness::Current && s.view.revision >= revision.0);
-        Some(tokio::time::timeout(at_most, reached).await.ok()?.ok()?.clone())
-    }
-
     /// A view with every change in it that any node had finished before the call: commands wait
     /// for the nodes they concern only, and the next one may come by another node. `None`: not in
     /// that time, or the coordinator cannot say.

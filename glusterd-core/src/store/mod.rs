@@ -23,6 +23,7 @@ mod stock_members;
 pub mod transfer;
 mod view;
 mod view_builder;
+mod waiting;
 
 pub use abandoned::abandoned;
 pub use deleted::Deleted;

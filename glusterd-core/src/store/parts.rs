@@ -2,11 +2,9 @@
 
 use super::edit::Edit;
 use super::live::{CommitError, Store};
-use super::view::Freshness;
 use super::view_builder::VersionedView;
-use coord_api::{ErrorKind, Revision};
+use coord_api::ErrorKind;
 use std::time::Duration;
-use tokio::time::timeout;
 
 /// Most fit into one change; those with long lists of quota limits do not.
 const EDITS_AT_ONCE: usize = 20;
@@ -39,19 +37,6 @@ impl Store {
         }
         Ok(())
     }
-
-    /// What the service has, at `revision` or later, whether or not this node goes by it yet.
-    pub async fn followed_to(
-        &self,
-        revision: Revision,
-        at_most: Duration,
-    ) -> Option<VersionedView> {
-        let mut followed = self.followed();
-        let there = followed.wait_for(|versioned| {
-            versioned.view.freshness == Freshness::Current && versioned.view.revision >= revision.0
-        });
-        Some(timeout(at_most, there).await.ok()?.ok()?.clone())
-    }
 }
 
 fn is_too_much(error: &coord_api::Error) -> bool {
@@ -64,6 +49,7 @@ mod tests {
     use crate::model::{LimitKind, QuotaLimit};
     use crate::store::{Pool, View};
     use crate::supervise::sample;
+    use coord_api::Revision;
     use coord_api::mem::Mem;
     use uuid::Uuid;
 
