@@ -91,6 +91,11 @@ pub(super) fn write_with_mode(path: &str, mode: u32, bytes: &[u8]) -> io::Result
     std::fs::rename(beside, path)
 }
 
+/// Runs blocking work on a thread of its own.
+pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    tokio::task::spawn_blocking(work).await.expect("blocking work does not panic")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

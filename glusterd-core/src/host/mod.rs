@@ -246,3 +246,10 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// What can make snapshots of bricks here, in the order in which a brick is offered to them.
     fn snapshot_drivers(&self) -> Vec<Arc<dyn SnapshotDriver>>;
 }
+
+impl dyn Host {
+    /// A file as text, in which bytes that are no UTF-8 are replaced; empty if [`Host::read`] fails.
+    pub async fn text_of(&self, path: &str, bytes_max: u64) -> String {
+        String::from_utf8_lossy(&self.read(path, bytes_max).await.unwrap_or_default()).into_owned()
+    }
+}

@@ -4,7 +4,7 @@
 //! exchange a mount point makes root mount and unmount elsewhere. Links in `mb_hive` lead there, by names that
 //! only the user is told. Facts: glusterd-mountbroker.c (v10.3), and what stock's daemon was seen to make.
 
-use super::files::is_folder_of_root;
+use super::files::{blocking, is_folder_of_root};
 use super::mount_rules::{MountRule, rules};
 use super::{Command, Exit, Host};
 use nix::libc::{EACCES, EAGAIN, EINVAL, EIO, ENOENT, EPERM};
@@ -171,10 +171,6 @@ impl MountBroker {
 
 fn acts_for(caller: u32, user: u32) -> bool {
     caller == 0 || caller == user
-}
-
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    tokio::task::spawn_blocking(work).await.expect("blocking work does not panic")
 }
 
 struct MountPlace {

@@ -44,6 +44,11 @@ impl Command {
         self
     }
 
+    /// Each `TRANSLATOR.KEY=VALUE` behind an `--xlator-option` of its own, as GlusterFS's programs take them.
+    pub fn xlator_options<T: Into<String>>(self, options: impl IntoIterator<Item = T>) -> Command {
+        options.into_iter().fold(self, |command, option| command.arg("--xlator-option").arg(option))
+    }
+
     /// The word after `flag`.
     pub fn option(&self, flag: &str) -> Option<&str> {
         word_after(&self.args, flag)

@@ -5,7 +5,7 @@ use super::brick_dir::{
     check_volume_id, mark, mount_dir, mount_root, reason, unmark,
 };
 use super::event::{EVENTS_PORT, RejectionPace};
-use super::files;
+use super::files::{self, blocking};
 use super::fs::{BrickFs, RealFs};
 use super::fs_detail::FsLooks;
 use super::hooks::{SCRIPT_BOUND, scripts};
@@ -53,11 +53,6 @@ impl RealHost {
             has_inet6: false,
         }
     }
-}
-
-/// Runs blocking work on a thread of its own.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    tokio::task::spawn_blocking(work).await.expect("blocking work does not panic")
 }
 
 #[async_trait]
