@@ -20,12 +20,12 @@ use crate::store::history::ChangeAuthor;
 use crate::store::{
     CommitError, Edit, Freshness, Readiness, Store, VersionedView, View, abandoned,
 };
+use crate::supervise::Turns;
 use coord_api::{Health, Revision};
 use futures_util::future::BoxFuture;
-use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Weak};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Mutex;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -42,7 +42,7 @@ pub struct Engine {
     store: Arc<Store>,
     nodes: Arc<PoolNodes>,
     node: NodeInfo,
-    queues: parking_lot::Mutex<HashMap<String, Weak<Mutex<()>>>>,
+    queues: Turns<String>,
     trouble: Option<Trouble>,
     before_changes: Option<BeforeChanges>,
 }
@@ -118,13 +118,12 @@ impl Engine {
         if let (Access::Change(_), Some(act)) = (&access, &self.before_changes) {
             act().await.map_err(Refusal::staged)?;
         }
-        let queue = match &access {
+        let _turn = match &access {
             Access::Read => None,
-            Access::Exclusive(name) | Access::Change(name) => Some(self.queue(name)),
-        };
-        let _turn = match &queue {
-            Some(queue) => Some(wait_turn(queue, until).await?),
-            None => None,
+            Access::Exclusive(name) | Access::Change(name) => {
+                let turn = tokio::time::timeout_at(until, self.queues.take(name)).await;
+                Some(turn.map_err(|_| busy())?)
+            }
         };
         let changes = matches!(access, Access::Change(_));
         let fresh = std::array::from_fn(|_| Uuid::new_v4());
@@ -153,7 +152,7 @@ impl Engine {
                 }
             };
             if let Some(hooks) = &commit.hooks {
-                self.nodes.pre_hooks(hooks).await;
+                self.nodes.local.pre_hooks(hooks.event, &hooks.pre, true).await;
             }
             let now = self.nodes.local.host.unix_time_s();
             match self.store.commit_noted(&versioned, &commit.edits, author, now).await {
@@ -176,17 +175,6 @@ impl Engine {
                 }
             }
         }
-    }
-
-    fn queue(&self, name: &str) -> Arc<Mutex<()>> {
-        let mut queues = self.queues.lock();
-        queues.retain(|_, queue| queue.strong_count() > 0);
-        if let Some(queue) = queues.get(name).and_then(Weak::upgrade) {
-            return queue;
-        }
-        let queue = Arc::new(Mutex::new(()));
-        queues.insert(name.to_owned(), Arc::downgrade(&queue));
-        queue
     }
 
     /// A view from which the configuration may be changed. Reads may show all there is where nothing can be
@@ -285,7 +273,7 @@ impl Engine {
             return Err(Refusal::staged(unconverged_text(&now.view, &failed)));
         }
         if let Some(hooks) = &commit.hooks {
-            self.nodes.post_hooks(hooks);
+            self.nodes.local.post_hooks(hooks.event, &hooks.post, true);
         }
         for event in &commit.events {
             self.nodes.local.host.tell_operators(event);
@@ -342,11 +330,9 @@ impl Engine {
     /// Waits for the view that made a commit fail; its event may still be on the way. Not for long:
     /// a conflict that no view explains is tried again.
     async fn newer_than(&self, versioned: &VersionedView, until: Instant) {
-        let mut views = self.store.subscribe();
-        let seen = versioned.view.revision;
-        let newer = views.wait_for(|now| now.view.revision > seen);
+        let is_newer = |now: &View| now.revision > versioned.view.revision;
         let until = until.min(Instant::now() + NEWER_VIEW_TIMEOUT);
-        let _either_way_the_plan_is_made_anew = tokio::time::timeout_at(until, newer).await;
+        let _either_way_the_plan_is_made_anew = self.store.shows(until, is_newer).await;
     }
 }
 
@@ -358,11 +344,4 @@ fn removals(view: &View, edits: &[Edit], revision: Revision) -> Vec<(NodeId, Nod
     let nodes: BTreeSet<NodeId> = unowned.bricks.iter().map(|brick| brick.node).collect();
     let remove = RemoveUnowned { id: unowned.id, since: revision.0 };
     nodes.intersection(&view.alive).map(|node| (*node, remove.clone().into())).collect()
-}
-
-async fn wait_turn(
-    queue: &Arc<Mutex<()>>,
-    until: Instant,
-) -> Result<tokio::sync::OwnedMutexGuard<()>, Refusal> {
-    tokio::time::timeout_at(until, queue.clone().lock_owned()).await.map_err(|_| busy())
 }

@@ -5,10 +5,9 @@ use crate::membership::{self, Registered};
 use crate::model::NodeId;
 use crate::rpc::join::LookRsp;
 use crate::store::keys::{self, RecordKind};
-use crate::store::{Adoption, MemberRecord, Pool, records};
-use coord_api::{Coordinator, CoordinatorExt, Key, ReadOpts, Version};
+use crate::store::{Adoption, Pool, Store};
+use coord_api::{CoordinatorExt, Key, ReadOpts, Version};
 use std::net::IpAddr;
-use std::sync::Arc;
 
 /// What a daemon elsewhere says of itself, enough to refuse it.
 pub(super) fn told(node: NodeId, about: &LookRsp) -> FoundDaemon {
@@ -22,53 +21,42 @@ pub(super) fn told(node: NodeId, about: &LookRsp) -> FoundDaemon {
 }
 
 /// The daemons that run with this uuid.
-pub(super) async fn look_for(
-    coordinator: &Arc<dyn Coordinator>,
-    node: NodeId,
-) -> coord_api::Result<Vec<FoundDaemon>> {
-    let mut found = Vec::new();
-    for registered in membership::registered_as(coordinator, node).await? {
-        found.extend(look_at(coordinator, &registered).await?);
-    }
-    Ok(found)
+pub(super) async fn look_for(store: &Store, node: NodeId) -> coord_api::Result<Vec<FoundDaemon>> {
+    look_at(store, membership::registered_as(store.coordinator(), node).await?).await
 }
 
 /// The daemons at these addresses.
 pub(super) async fn look(
-    coordinator: &Arc<dyn Coordinator>,
+    store: &Store,
     addresses: &[IpAddr],
 ) -> coord_api::Result<Vec<FoundDaemon>> {
-    let mut found = Vec::new();
-    for registered in membership::registered_at(coordinator, addresses).await? {
-        found.extend(look_at(coordinator, &registered).await?);
-    }
-    Ok(found)
+    look_at(store, membership::registered_at(store.coordinator(), addresses).await?).await
 }
 
-/// `None`: the node is no member of anything yet.
-async fn look_at(
-    coordinator: &Arc<dyn Coordinator>,
-    registered: &Registered,
-) -> coord_api::Result<Option<FoundDaemon>> {
-    let node = registered.node();
-    let (entry, _) = coordinator.get(&keys::member(node), ReadOpts::default()).await?;
-    let Some(entry) = entry else { return Ok(None) };
-    let Ok(member) = records::decode::<MemberRecord>(&entry.value) else {
-        return Ok(None);
-    };
-    let pool = member.pool;
-    let listed = coordinator.list(&pool.prefix(), ReadOpts::default()).await?;
-    let of_kind =
-        |kind: RecordKind| listed.entries.iter().filter(move |e| pool.holds(&e.key) == kind);
-    Ok(Some(FoundDaemon {
-        node: node.0,
-        pool: pool.0,
-        op_version_max: registered.op_version_max,
-        member: entry.version.0,
-        peers: of_kind(RecordKind::Peer).filter(|e| e.key != pool.peer(node)).count(),
-        volumes: of_kind(RecordKind::Volume).count(),
-        records: listed.entries.iter().map(|e| (e.key.name().to_owned(), e.version.0)).collect(),
-    }))
+/// A node that is no member of anything yet is left out.
+async fn look_at(store: &Store, all: Vec<Registered>) -> coord_api::Result<Vec<FoundDaemon>> {
+    let mut found = Vec::new();
+    for registered in all {
+        let node = registered.node();
+        let Some((pool, member)) = store.place_of(node).await? else { continue };
+        let listed = store.coordinator().list(&pool.prefix(), ReadOpts::default()).await?;
+        let of_kind =
+            |kind: RecordKind| listed.entries.iter().filter(move |e| pool.holds(&e.key) == kind);
+        found.push(FoundDaemon {
+            node: node.0,
+            pool: pool.0,
+            op_version_max: registered.op_version_max,
+            member: member.0,
+            peers: of_kind(RecordKind::Peer).filter(|e| e.key != pool.peer(node)).count(),
+            volumes: of_kind(RecordKind::Volume).count(),
+            records: listed
+                .entries
+                .iter()
+                .map(|e| (e.key.name().to_owned(), e.version.0))
+                .collect(),
+        });
+    }
+    Ok(found)
 }
 
 impl FoundDaemon {

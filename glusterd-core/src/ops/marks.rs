@@ -146,8 +146,8 @@ impl Marks {
     pub async fn keep(self: Arc<Marks>, store: Arc<Store>, left_over: Vec<Uuid>) {
         for volume in left_over {
             // Without its text there is nothing that could be cleared.
-            let text = self.host.read(&self.note(volume), NOTE_BYTES_MAX).await.unwrap_or_default();
-            let paths = String::from_utf8_lossy(&text).lines().map(str::to_owned).collect();
+            let text = self.host.text_of(&self.note(volume), NOTE_BYTES_MAX).await;
+            let paths = text.lines().map(str::to_owned).collect();
             let command_end = Instant::now();
             let old = Noted {
                 paths,

@@ -18,7 +18,7 @@ use crate::membership::{CallingEnd, OwnStore};
 use crate::model::{Brick, BrickRef, NodeId, Refusal, Volume, VolumeName, errno};
 use crate::rpc::Dict;
 use crate::rpc::brick::{BrickAnswer, BrickProc};
-use crate::store::{Store, VersionedView, View};
+use crate::store::{Store, View};
 use crate::supervise::{CallFailed, Running, Supervisor};
 use coord_api::Revision;
 use futures_util::future::join_all;
@@ -259,11 +259,8 @@ impl LocalNode {
 
     /// Bricks are marked for volumes that exist; the view may be a little behind who asks.
     async fn await_volume(&self, id: Uuid) -> Option<Arc<Volume>> {
-        let mut views = self.store.subscribe();
-        let is_there = |versioned: &VersionedView| {
-            versioned.view.volumes.values().any(|volume| volume.id.0 == id)
-        };
-        drop(tokio::time::timeout(VIEW_TIMEOUT, views.wait_for(is_there)).await);
+        let is_there = |view: &View| view.volumes.values().any(|volume| volume.id.0 == id);
+        self.store.shows(Instant::now() + VIEW_TIMEOUT, is_there).await;
         self.volume_of(id)
     }
 

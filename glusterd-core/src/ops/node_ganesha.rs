@@ -73,8 +73,8 @@ impl LocalNode {
     }
 
     async fn is_in_ganesha_cluster(&self) -> bool {
-        let text = self.host.read(&format!("{SHARED}/{HA_CONF}"), CONF_BYTES_MAX).await;
-        let hosts = cluster_nodes(&String::from_utf8_lossy(&text.unwrap_or_default()));
+        let text = self.host.text_of(&format!("{SHARED}/{HA_CONF}"), CONF_BYTES_MAX).await;
+        let hosts = cluster_nodes(&text);
         self.locate(&hosts).await.iter().any(|host| host.is_me)
     }
 

@@ -9,6 +9,7 @@ use super::node::LocalNode;
 use super::request::ClearLocks;
 use crate::host::{Command, Host};
 use crate::model::{Refusal, Volume};
+use crate::volgen::{Spec, Wire, file_name};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,11 +53,8 @@ impl LocalNode {
     /// The client without its mount point; `None` if a local brick has no port.
     fn locks_client(&self, volume: &Volume) -> Option<Command> {
         let dirs = self.host.dirs();
-        let trusted = crate::volgen::Spec::Client {
-            trusted: true,
-            wire: crate::volgen::Wire::of(volume.transport)[0],
-        };
-        let file = crate::volgen::file_name(volume, trusted);
+        let trusted = Spec::Client { trusted: true, wire: Wire::of(volume.transport)[0] };
+        let file = file_name(volume, trusted);
         let mut command = Command::new(GLUSTERFS)
             .args(["-f".to_owned(), format!("{}/{file}", dirs.volume_files(volume))])
             .args(["-l".to_owned(), format!("{}/{}-clearlocks-mnt.log", dirs.log, volume.name)]);
@@ -65,13 +63,9 @@ impl LocalNode {
         }
         for (_, brick) in volume.local_bricks(self.me()) {
             let port = self.supervisor.brick(&volume.name, &brick.path)?.port;
-            let option = format!("{}.remote-port={port}", brick.id);
-            command = command.args(["--xlator-option".to_owned(), option]);
+            command = command.xlator_options([format!("{}.remote-port={port}", brick.id)]);
         }
-        for option in NO_SELF_HEAL {
-            command = command.args(["--xlator-option", option]);
-        }
-        Some(command)
+        Some(command.xlator_options(NO_SELF_HEAL))
     }
 }
 

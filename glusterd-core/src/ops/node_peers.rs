@@ -8,8 +8,8 @@ use super::response::{FoundDaemon, PeerCandidate};
 use crate::membership::{self, OwnStore, RemoteDaemon};
 use crate::model::{NodeId, Peer, Refusal, daemon_port};
 use crate::rpc::join::LookRsp;
+use crate::store::View;
 use crate::store::keys::{self, RecordKind};
-use crate::store::{MemberRecord, View, records};
 use coord_api::{CoordinatorExt, ErrorKind, ReadOpts, Txn};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -80,10 +80,14 @@ impl LocalNode {
             return Ok(one.node().to_string());
         }
         // Several machines may have the same address on networks of their own.
-        let met = RemoteDaemon::connect_to(at, me, &self.calling_end).await.ok().flatten();
-        let node = met.and_then(|remote| remote.node());
+        let node = self.node_at(me, at).await;
         let unknown = || Refusal::staged(format!("no glusterd of this pool answers at {at}"));
         node.map(|node| node.to_string()).ok_or_else(unknown)
+    }
+
+    /// Who the daemon at an address says it is.
+    async fn node_at(&self, me: NodeId, at: IpAddr) -> Option<NodeId> {
+        RemoteDaemon::connect_to(at, me, &self.calling_end).await.ok()??.node()
     }
 
     /// Why a daemon could not be looked up, or brought here.
@@ -108,17 +112,13 @@ impl LocalNode {
         at: IpAddr,
         addresses: &[IpAddr],
     ) -> coord_api::Result<Vec<FoundDaemon>> {
-        let coordinator = self.store.coordinator();
-        let found = look(coordinator, addresses).await?;
+        let found = look(&self.store, addresses).await?;
         if !found.is_empty() {
             return Ok(found);
         }
-        match RemoteDaemon::connect_to(at, self.store.view().me, &self.calling_end).await {
-            Ok(Some(remote)) => match remote.node() {
-                Some(node) => look_for(coordinator, node).await,
-                None => Ok(found),
-            },
-            _ => Ok(found),
+        match self.node_at(self.store.view().me, at).await {
+            Some(node) => look_for(&self.store, node).await,
+            None => Ok(found),
         }
     }
 
@@ -131,14 +131,12 @@ impl LocalNode {
         addresses: &[IpAddr],
         candidate: &PeerCandidate,
     ) -> coord_api::Result<Looked> {
-        let coordinator = self.store.coordinator();
         let here = own.members().await?;
-        let mut found = look(coordinator, addresses).await?;
+        let mut found = look(&self.store, addresses).await?;
         // One that has gone may still be announced for a while.
         found.retain(|found| here.contains(&found.node()));
         let view = self.store.view();
         let known = view.others().find(|peer| peer.hostnames.iter().any(|host| host == name));
-        let unfit = |text: String| Ok(Looked::Unfit(Refusal::staged(text)));
         let here = &self.calling_end;
         if known.is_some_and(|peer| view.alive.contains(&peer.id)) || !found.is_empty() {
             // What is known of it may be of before it lost its store: then it is alone.
@@ -147,10 +145,10 @@ impl LocalNode {
             let (Some((peer, remote)), Some(mine)) = (lost, &candidate.my_address) else {
                 return Ok(Looked::Found(found));
             };
-            self.forget_former_place(remote.node()).await?;
+            self.forget_former_place(peer.id).await?;
             remote.bring(own, view.me, mine, name).await?;
             self.await_peer(peer.id, Instant::now() + ARRIVAL).await;
-            return look(coordinator, addresses).await.map(Looked::Found);
+            return look(&self.store, addresses).await.map(Looked::Found);
         }
         let Some(remote) = RemoteDaemon::connect_to(at, view.me, here).await? else {
             return unfit(format!(
@@ -181,27 +179,24 @@ impl LocalNode {
         let about = &remote.about;
         let fits = about.op_version_max >= view.op_version() && node != view.me;
         if !remote.is_free() || !fits {
-            return match (about.invitable, about.ready) {
-                (1, 1) => Ok(Looked::Found(vec![told(node, about)])),
-                (1, _) => unfit(format!(
-                    "{name} is not ready: its own store does not answer. Its log says why; please try again"
-                )),
-                _ => unfit(format!(
-                    "{name} uses another coordination service: both need the same 'url' in glusterd.toml"
-                )),
-            };
+            return cannot_come(name, node, about);
         }
         let Some(mine) = &candidate.my_address else {
             return unfit(format!("There is no way to {name}"));
         };
-        self.forget_former_place(Some(node)).await?;
+        self.forget_former_place(node).await?;
         remote.bring(own, view.me, mine, name).await?;
         if known.is_some() {
             self.await_peer(node, Instant::now() + ARRIVAL).await;
         }
+        self.await_invited(name, node).await
+    }
+
+    /// Until a daemon that has taken its invitation is found in the store.
+    async fn await_invited(&self, name: &str, node: NodeId) -> coord_api::Result<Looked> {
         let until = Instant::now() + ARRIVAL;
         loop {
-            let found = look_for(coordinator, node).await?;
+            let found = look_for(&self.store, node).await?;
             if !found.is_empty() {
                 return Ok(Looked::Found(found));
             }
@@ -216,13 +211,10 @@ impl LocalNode {
 
     /// One that was taken out of a pool while it was away has a pool of its own in this store, where it never
     /// went: it would take that for being sent away again.
-    async fn forget_former_place(&self, node: Option<NodeId>) -> coord_api::Result<()> {
-        let Some(node) = node else { return Ok(()) };
+    async fn forget_former_place(&self, node: NodeId) -> coord_api::Result<()> {
         let (coordinator, key) = (self.store.coordinator(), keys::member(node));
-        let (entry, _) = coordinator.get(&key, ReadOpts::default()).await?;
-        let Some(entry) = entry else { return Ok(()) };
-        let place = records::decode::<MemberRecord>(&entry.value).map(|member| member.pool);
-        let Some(pool) = place.ok().filter(|pool| *pool != self.store.pool()) else {
+        let place = self.store.place_of(node).await?;
+        let Some((pool, version)) = place.filter(|(pool, _)| *pool != self.store.pool()) else {
             return Ok(());
         };
         let left = coordinator.list(&pool.prefix(), ReadOpts::default()).await?.entries;
@@ -230,7 +222,7 @@ impl LocalNode {
         if left.iter().any(|entry| is_in_use(pool.holds(&entry.key))) {
             return Ok(());
         }
-        let txn = Txn::new().version(&key, entry.version).delete(&key);
+        let txn = Txn::new().version(&key, version).delete(&key);
         let txn = left.iter().fold(txn, |txn, entry| txn.delete(&entry.key));
         coordinator.txn(txn).await.map(drop)
     }
@@ -277,9 +269,8 @@ impl LocalNode {
             }
             Ok(()) => {}
         }
-        let mut views = self.store.subscribe();
-        let there = views.wait_for(|versioned| versioned.view.others().any(|peer| peer.id == node));
-        Ok(tokio::time::timeout(ARRIVAL, there).await.is_ok())
+        let is_there = |view: &View| view.others().any(|peer| peer.id == node);
+        Ok(self.store.shows(Instant::now() + ARRIVAL, is_there).await)
     }
 
     /// A node that is up goes by itself; it is waited for, and taken out of the store if it stays.
@@ -322,10 +313,8 @@ impl LocalNode {
 
     /// Returns once the node is seen in the pool, or after a while.
     pub(super) async fn await_peer(&self, node: NodeId, until: Instant) {
-        let mut views = self.store.subscribe();
-        let seen = views.wait_for(|versioned| versioned.view.alive.contains(&node));
         let until = until.min(Instant::now() + ARRIVAL);
-        if tokio::time::timeout_at(until, seen).await.is_err() {
+        if !self.store.shows(until, |view| view.alive.contains(&node)).await {
             tracing::warn!(%node, "a new member has not shown itself yet");
         }
     }
@@ -358,4 +347,21 @@ fn same_uuid(name: &str, node: NodeId, other: Option<&Peer>) -> String {
         "Peer uuid (host {name}) is same as {whose}: {node}. If one machine is a copy of the other, \
          'gluster system:: uuid reset' on the copy gives it a uuid of its own"
     )
+}
+
+fn unfit(text: String) -> coord_api::Result<Looked> {
+    Ok(Looked::Unfit(Refusal::staged(text)))
+}
+
+/// Of a daemon that is not free, or too old.
+fn cannot_come(name: &str, node: NodeId, about: &LookRsp) -> coord_api::Result<Looked> {
+    match (about.invitable, about.ready) {
+        (1, 1) => Ok(Looked::Found(vec![told(node, about)])),
+        (1, _) => unfit(format!(
+            "{name} is not ready: its own store does not answer. Its log says why; please try again"
+        )),
+        _ => unfit(format!(
+            "{name} uses another coordination service: both need the same 'url' in glusterd.toml"
+        )),
+    }
 }

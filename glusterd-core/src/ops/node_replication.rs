@@ -4,14 +4,11 @@
 //! Facts: glusterd-geo-rep.c:2600-3500 (v10.3), `gverify.sh`.
 
 use super::node::{LocalNode, no_such_volume};
-use super::request::{
-    CheckSessionSetting, FindRemoteVolume, NodeRequest, ResetSyncTime, VerifySecondary,
-};
-use super::respond::response;
-use super::response::NodeResponse;
+use super::request::{CheckSessionSetting, FindRemoteVolume, ResetSyncTime, VerifySecondary};
 use super::session_settings::{SettingCheck, check_setting};
 use crate::host::{Command, Exit, Host, library_folder};
 use crate::model::{Refusal, VolumeId};
+use crate::supervise::BrickWorker;
 use std::io::ErrorKind;
 use std::time::Duration;
 
@@ -23,35 +20,22 @@ const CONF: &str = "/etc/glusterfs/gsyncd.conf";
 const HOOK: &str = "hooks/1/gsync-create/post/S56glusterd-geo-rep-create-post.sh";
 
 impl LocalNode {
-    pub(super) async fn respond_on_replication(&self, request: &NodeRequest) -> NodeResponse {
-        match request {
-            NodeRequest::Workers(r) => {
-                let view = self.store.view();
-                let workers = match view.volume(&r.volume) {
-                    Some(volume) => Ok(self.supervisor.workers(&view, volume).await),
-                    None => Err(no_such_volume()),
-                };
-                response(r, workers)
-            }
-            NodeRequest::VerifySecondary(r) => response(r, self.verify_secondary(r).await),
-            NodeRequest::FindRemoteVolume(r) => response(r, self.find_remote_volume(r).await),
-            NodeRequest::ProbeSync(r) => {
-                response(r, Ok(self.supervisor.why_not_rsync(&r.user, &r.host, r.port).await))
-            }
-            NodeRequest::CheckSetting(r) => response(r, self.check_setting(r).await),
-            NodeRequest::ResetSyncTime(r) => response(r, self.reset_sync_time(r).await),
-            NodeRequest::CheckKeys => response(&super::request::CheckKeys, self.check_keys().await),
-            _ => NodeResponse::Silent("This is no request on geo-replication".to_owned()),
-        }
+    pub(super) async fn workers(&self, volume: &str) -> Result<Vec<BrickWorker>, Refusal> {
+        let view = self.store.view();
+        let volume = view.volume(volume).ok_or_else(no_such_volume)?;
+        Ok(self.supervisor.workers(&view, volume).await)
     }
 
     /// What the installed release's script has against the other volume, if anything.
-    async fn verify_secondary(&self, asked: &VerifySecondary) -> Result<Option<String>, Refusal> {
+    pub(super) async fn verify_secondary(
+        &self,
+        asked: &VerifySecondary,
+    ) -> Result<Option<String>, Refusal> {
         let log = format!("{}/create_verify_log", self.host.dirs().log);
         let VerifySecondary { volume, user, host, remote, port } = asked;
         let command = Command::new(format!("{}/gverify.sh", library_folder()))
             .args([volume, user, host, remote, &port.to_string(), &log])
-            .arg(if self.speaks_inet6() { "inet6" } else { "-" });
+            .arg(if self.supervisor.speaks_inet6() { "inet6" } else { "-" });
         match self.host.run(&command, VERIFY_BOUND).await {
             Ok(exit) if exit.is_success() => return Ok(None),
             Ok(Exit::TimedOut) => {
@@ -63,20 +47,18 @@ impl LocalNode {
                 return Err(Refusal::staged(format!("{}: {error}", command.program)));
             }
         }
-        let text = self.host.read(&log, OUTPUT_BYTES_MAX).await.unwrap_or_default();
-        let text = String::from_utf8_lossy(&text).trim_end().to_owned();
+        let text = self.host.text_of(&log, OUTPUT_BYTES_MAX).await.trim_end().to_owned();
         let unsaid = || format!("{host}::{remote} is not a valid secondary volume.");
         Ok(Some(if text.is_empty() { unsaid() } else { text }))
     }
 
-    fn speaks_inet6(&self) -> bool {
-        self.supervisor.speaks_inet6()
-    }
-
-    async fn find_remote_volume(&self, asked: &FindRemoteVolume) -> Result<String, Refusal> {
+    pub(super) async fn find_remote_volume(
+        &self,
+        asked: &FindRemoteVolume,
+    ) -> Result<String, Refusal> {
         let url = format!("{}::{}", asked.host, asked.volume);
         let command = Command::new(format!("{}/gsyncd", library_folder()))
-            .args(self.speaks_inet6().then_some("--inet6"))
+            .args(self.supervisor.speaks_inet6().then_some("--inet6"))
             .args(["--secondaryvoluuid-get", &url]);
         let found = self.host.output(&command, ASK_BOUND, OUTPUT_BYTES_MAX).await;
         let unknown = "Unable to get remote volume uuid.";
@@ -95,7 +77,7 @@ impl LocalNode {
         }
     }
 
-    async fn check_keys(&self) -> Result<(), Refusal> {
+    pub(super) async fn check_keys(&self) -> Result<(), Refusal> {
         let work = &self.host.dirs().work;
         let (keys, hook) =
             (format!("{work}/geo-replication/common_secret.pem.pub"), format!("{work}/{HOOK}"));
@@ -124,7 +106,10 @@ impl LocalNode {
         }
     }
 
-    async fn check_setting(&self, asked: &CheckSessionSetting) -> Result<SettingCheck, Refusal> {
+    pub(super) async fn check_setting(
+        &self,
+        asked: &CheckSessionSetting,
+    ) -> Result<SettingCheck, Refusal> {
         let conf = self.host.read(CONF, 1 << 20).await;
         let conf = conf.map_err(|error| Refusal::staged(format!("{CONF}: {error}")))?;
         let CheckSessionSetting { name, value } = asked;
@@ -136,7 +121,7 @@ impl LocalNode {
     }
 
     /// The next session between the same volumes begins anew.
-    async fn reset_sync_time(&self, asked: &ResetSyncTime) -> Result<(), Refusal> {
+    pub(super) async fn reset_sync_time(&self, asked: &ResetSyncTime) -> Result<(), Refusal> {
         let view = self.store.view();
         let volume = view.volume(&asked.volume).ok_or_else(no_such_volume)?;
         let session = volume.sessions.iter().find(|session| session.number == asked.session);

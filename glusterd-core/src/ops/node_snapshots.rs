@@ -8,12 +8,13 @@ use super::request::{GetSnapshotSpace, HoldWrites, PlanSnapshot, TakeSnapshot};
 use super::response::{BrickSpace, NodeStatus, PlannedBrick};
 use super::snapshot_work::SnapshotWork;
 use crate::host::{Host, driver_of, plan_snapshot};
-use crate::model::{Brick, Refusal, UnownedBricks, Volume};
-use crate::store::VersionedView;
+use crate::model::{Brick, Refusal, Volume};
+use crate::store::View;
 use crate::supervise::Supervisor;
 use futures_util::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 /// Writers never wait longer than this for a snapshot, whatever becomes of the command: clients would notice.
@@ -21,10 +22,6 @@ use uuid::Uuid;
 const HOLD_MAX: Duration = Duration::from_secs(30);
 /// An event takes milliseconds, and a busy machine its time.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(10);
-
-fn refused(text: String) -> Refusal {
-    Refusal::staged(text)
-}
 
 impl LocalNode {
     pub(super) async fn plan_snapshot(
@@ -36,7 +33,8 @@ impl LocalNode {
         let status = NodeStatus::observed(&self.supervisor, &view, &asked.volume);
         let plan = async |(index, brick): (usize, &Brick)| {
             let name = format!("{}_{index}", asked.name);
-            let planned = plan_snapshot(&*self.host, &brick.path, &name).await.map_err(refused)?;
+            let planned =
+                plan_snapshot(&*self.host, &brick.path, &name).await.map_err(Refusal::staged)?;
             let runs = status.brick(brick).is_some_and(|row| row.online);
             Ok(PlannedBrick::new(&brick.path, runs, planned))
         };
@@ -58,20 +56,25 @@ impl LocalNode {
             paths,
         };
         match asked.on {
-            true => held.hold().await.map_err(refused),
+            true => held.hold().await.map_err(Refusal::staged),
             false => {
                 let in_time = held.let_go().await;
                 self.finish_snapshots(asked.snapshot).await;
-                let late = || refused("Writes could not be held back long enough".to_owned());
+                let late = || Refusal::staged("Writes could not be held back long enough");
                 in_time.then_some(()).ok_or_else(late)
             }
         }
     }
 
     pub(super) async fn take_snapshots(&self, asked: &TakeSnapshot) -> Result<(), Refusal> {
-        let unknown = || refused("The snapshot is not known here".to_owned());
-        self.await_unowned(asked.id).await.ok_or_else(unknown)?;
-        let turn = self.snapshot_work.turn(asked.id).await;
+        let unknown = || Refusal::staged("The snapshot is not known here");
+        // The view may be a little behind who asks.
+        let is_there = |view: &View| view.unowned.contains_key(&asked.id);
+        self.store.shows(Instant::now() + VIEW_TIMEOUT, is_there).await;
+        if !is_there(&self.store.view()) {
+            return Err(unknown());
+        }
+        let turn = self.snapshot_work.turns.take(&asked.id).await;
         let view = self.store.view();
         let unowned = view.unowned.get(&asked.id).filter(|unowned| unowned.maker.is_some());
         let unowned = unowned.ok_or_else(unknown)?;
@@ -88,7 +91,7 @@ impl LocalNode {
             taken.into_iter().collect::<Result<(), String>>()
         });
         let taken = taken.await.unwrap_or_else(|error| Err(error.to_string()));
-        taken.map_err(refused)?;
+        taken.map_err(Refusal::staged)?;
         if !self.snapshot_work.is_held(asked.id) {
             self.finish_snapshots(asked.id).await;
         }
@@ -106,14 +109,6 @@ impl LocalNode {
             }
         };
         join_all(own.map(finish)).await;
-    }
-
-    /// The view may be a little behind who asks.
-    pub(super) async fn await_unowned(&self, id: Uuid) -> Option<Arc<UnownedBricks>> {
-        let mut views = self.store.subscribe();
-        let is_there = |versioned: &VersionedView| versioned.view.unowned.contains_key(&id);
-        drop(tokio::time::timeout(VIEW_TIMEOUT, views.wait_for(is_there)).await);
-        self.store.view().unowned.get(&id).cloned()
     }
 
     pub(super) async fn snapshot_space(
@@ -156,7 +151,7 @@ impl HeldBricks {
     /// A brick does not do it. Whoever asked lets writers go on.
     async fn hold(self) -> Result<(), String> {
         // Bricks are told one thing at a time, so that they end up as the last one who asked wants them.
-        let _turn = self.work.turn(self.volume.id.0).await;
+        let _turn = self.work.turns.take(&self.volume.id.0).await;
         let since = self.work.hold(self.snapshot, self.volume.id);
         // First of all, and in a task of its own: whoever asked may be gone at any moment.
         tokio::spawn(self.clone().let_go_in_the_end());
@@ -185,7 +180,7 @@ impl HeldBricks {
 
     /// Whether writers have waited until now. Bricks that cannot be told let them go on by themselves.
     async fn let_go(&self) -> bool {
-        let _turn = self.work.turn(self.volume.id.0).await;
+        let _turn = self.work.turns.take(&self.volume.id.0).await;
         let (in_time, may_go) = self.work.release(self.snapshot, self.volume.id);
         if may_go {
             let tell =

@@ -4,7 +4,6 @@
 //! goes away meanwhile has not failed; it converges when it comes back.
 
 use super::command::NodeRequests;
-use super::command_hooks::CommandHooks;
 use super::committed::{CommittedChange, NodeFailed};
 use super::mailbox::Mailbox;
 use super::node::LocalNode;
@@ -117,14 +116,5 @@ impl PoolNodes {
     fn others(&self, nodes: &BTreeSet<NodeId>) -> Vec<NodeId> {
         let me = self.local.me();
         nodes.iter().copied().filter(|node| *node != me).collect()
-    }
-
-    pub(super) async fn pre_hooks(&self, hooks: &CommandHooks) {
-        self.local.pre_hooks(hooks.event, &hooks.pre, true).await;
-    }
-
-    /// Queues them; does not wait.
-    pub(super) fn post_hooks(&self, hooks: &CommandHooks) {
-        self.local.post_hooks(hooks.event, &hooks.post, true);
     }
 }

@@ -1,10 +1,9 @@
 //! What this node keeps in mind of snapshots that are being made.
 
 use crate::model::VolumeId;
+use crate::supervise::Turns;
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Weak};
-use tokio::sync::OwnedMutexGuard;
+use std::collections::BTreeMap;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -23,7 +22,8 @@ pub struct SnapshotWork {
     held: Mutex<BTreeMap<Uuid, HeldVolume>>,
     /// Brick snapshots that commands are making, and when these are over at the latest.
     making: Mutex<BTreeMap<Uuid, Instant>>,
-    turns: Mutex<HashMap<Uuid, Weak<tokio::sync::Mutex<()>>>>,
+    /// The same brick snapshots are taken and removed by one task at a time.
+    pub(super) turns: Turns<Uuid>,
 }
 
 impl SnapshotWork {
@@ -62,19 +62,6 @@ impl SnapshotWork {
         let mut held = self.held.lock();
         let was_held = held.remove(&snapshot).is_some();
         (was_held, !held.values().any(|other| other.volume == volume))
-    }
-
-    /// The same brick snapshots are taken and removed by one task at a time.
-    pub(super) async fn turn(&self, id: Uuid) -> OwnedMutexGuard<()> {
-        let turn = {
-            let mut turns = self.turns.lock();
-            turns.retain(|_, turn| turn.strong_count() > 0);
-            let known = turns.get(&id).and_then(Weak::upgrade);
-            let turn = known.unwrap_or_default();
-            turns.insert(id, Arc::downgrade(&turn));
-            turn
-        };
-        turn.lock_owned().await
     }
 
     /// Whether a command of this process is still at it.

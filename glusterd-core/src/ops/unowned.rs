@@ -8,7 +8,7 @@ use super::node::LocalNode;
 use super::request::RemoveUnowned;
 use crate::model::{Brick, Refusal, UnownedBricks};
 use crate::store::records;
-use crate::store::{CommitError, Edit, Store, VersionedView};
+use crate::store::{CommitError, Edit, Store, VersionedView, View};
 use coord_api::Revision;
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,7 +53,7 @@ impl LocalNode {
     /// Removes this node's part of what nobody has, and writes that down while others go on.
     pub(super) async fn remove_unowned(&self, asked: &RemoveUnowned) -> Result<(), Refusal> {
         drop(self.store.wait_for(Revision(asked.since), OWN_CHANGE).await);
-        let turn = self.snapshot_work.turn(asked.id).await;
+        let turn = self.snapshot_work.turns.take(&asked.id).await;
         self.remove_bricks(asked.id).await.map_err(Refusal::staged)?;
         tokio::spawn(write_removed(self.store.clone(), asked.id, turn));
         Ok(())
@@ -64,7 +64,7 @@ impl LocalNode {
     /// # Errors
     /// A text for the log.
     pub async fn clean_up(&self, id: Uuid) -> Result<(), String> {
-        let turn = self.snapshot_work.turn(id).await;
+        let turn = self.snapshot_work.turns.take(&id).await;
         self.remove_bricks(id).await?;
         write_removed(self.store.clone(), id, turn).await;
         Ok(())
@@ -122,10 +122,8 @@ async fn write(
                 return Ok(());
             }
             Err(CommitError::Conflict) => {
-                let mut views = store.subscribe();
-                let seen = versioned.view.revision;
-                let newer = views.wait_for(|now| now.view.revision > seen);
-                drop(tokio::time::timeout(NEWER, newer).await);
+                let is_newer = |now: &View| now.revision > versioned.view.revision;
+                store.shows(Instant::now() + NEWER, is_newer).await;
             }
             Err(error) => return Err(error),
         }

@@ -110,37 +110,24 @@ pub fn command(
     let name = &volume.name;
     let (me, path) = (view.me, &brick.path);
     let valgrind_log = format!("bricks/valgrind-{name}-{}.log", strip_dash_path(path));
-    let mut command = cx
-        .program(GLUSTERFSD, &valgrind_log)
+    let (address, family) = (settings.bind_address.as_ref(), settings.address_family.as_ref());
+    cx.program(GLUSTERFSD, &valgrind_log)
         .args(["-s", &brick.host, "--volfile-id", &Dirs::brick_volfile_id(volume, brick)])
         .args(server_port())
         .args(["-p", &dirs.brick_pid_file(volume, brick), "-S", socket])
         .args(["--brick-name", path, "-l", &dirs.brick_log(path)])
-        .args(["--xlator-option", &format!("*-posix.glusterd-uuid={me}")])
+        .xlator_options([format!("*-posix.glusterd-uuid={me}")])
         .args(["--process-name", "brick"])
         .args(cx.localtime())
         .args(["--brick-port", &port.to_string()])
         .args(flag("config.global-threading").then_some("--global-threading"))
-        .args(cx.io_engine());
-    if settings.syslog {
-        command = command.arg("--logger=syslog");
-    }
-    command = command.args(["--xlator-option", &format!("{name}-server.listen-port={port}")]);
-    if let Some(address) = &settings.bind_address {
-        let option = format!("transport.socket.bind-address={address}");
-        command = command.args(["--xlator-option", &option]);
-    }
-    if let Some(family) = &settings.address_family {
-        let option = format!("transport.address-family={family}");
-        command = command.args(["--xlator-option", &option]);
-    }
-    if flag("config.memory-accounting") {
-        command = command.arg("--mem-accounting");
-    }
-    if multiplexed(view) {
-        command = command.arg("--brick-mux");
-    }
-    command
+        .args(cx.io_engine())
+        .args(settings.syslog.then_some("--logger=syslog"))
+        .xlator_options([format!("{name}-server.listen-port={port}")])
+        .xlator_options(address.map(|address| format!("transport.socket.bind-address={address}")))
+        .xlator_options(family.map(|family| format!("transport.address-family={family}")))
+        .args(flag("config.memory-accounting").then_some("--mem-accounting"))
+        .args(multiplexed(view).then_some("--brick-mux"))
 }
 
 /// Whether a live process is this brick's: launched for it, or multiplexed and holding it open.

@@ -52,9 +52,8 @@ impl Supervisor {
     ) -> Result<(), String> {
         self.retire_brick(view, volume, path).await?;
         let again = Instant::now() + REPLACED_MAX;
-        if let Some(record) = self.bricks.lock().get_mut(&BrickKey::new(volume, path)) {
-            record.retry = Some(BrickRetry { failures: 0, again, why: String::new() });
-        }
+        let retry = BrickRetry { failures: 0, again, why: String::new() };
+        self.change_brick(&BrickKey::new(volume, path), |record| record.retry = Some(retry));
         Ok(())
     }
 
@@ -74,9 +73,7 @@ impl Supervisor {
         let before = before.and_then(|record| record.retry);
         let retry = next_retry(before.as_ref(), why, Instant::now());
         self.record_brick(volume, brick, key, State::Dead);
-        if let Some(record) = self.bricks.lock().get_mut(key) {
-            record.retry = Some(retry);
-        }
+        self.change_brick(key, |record| record.retry = Some(retry));
         if before.is_none_or(|before| before.why != why) {
             tracing::error!(volume = %key.volume, path = key.path, why, "brick not started");
             self.notify_of_brick(OperatorEvent::BrickStartFailed, key, &brick.host);
@@ -97,8 +94,7 @@ impl Supervisor {
         };
         let mut came_up = Vec::new();
         for name in names {
-            let lock = self.volume_lock(&name);
-            let _turn = lock.lock().await;
+            let _turn = self.turns.take(&name).await;
             let view = wanted();
             let moves = due(&view, &self.bricks.lock(), &name, now);
             if !moves.is_empty()

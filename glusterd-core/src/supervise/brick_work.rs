@@ -27,11 +27,10 @@ impl Supervisor {
     /// Brings the bricks of one volume in line. Returns what failed.
     pub(super) async fn converge_bricks(
         self: &Arc<Supervisor>,
-        view: &Arc<View>,
+        view: &View,
         name: &VolumeName,
     ) -> Vec<String> {
-        let lock = self.volume_lock(name);
-        let _turn = lock.lock().await;
+        let _turn = self.turns.take(name).await;
         let moves = brick::plan(view, &view.blocked(), &self.bricks.lock(), name);
         let (starts, others): (Vec<_>, Vec<_>) =
             moves.into_iter().partition(|step| matches!(step, Move::Start(_)));
@@ -57,37 +56,27 @@ impl Supervisor {
 
     pub(super) async fn perform(
         self: &Arc<Supervisor>,
-        view: &Arc<View>,
+        view: &View,
         step: Move,
     ) -> Result<(), String> {
         match step {
-            Move::Forget(key) => {
-                self.bricks.lock().remove(&key);
-                Ok(())
-            }
-            Move::Renew(key, epoch) => {
-                if let Some(record) = self.bricks.lock().get_mut(&key) {
-                    record.epoch = epoch;
-                }
-                Ok(())
-            }
-            Move::Rename(key) => {
-                self.rename_brick(view, &key).await;
-                Ok(())
-            }
-            Move::Stop(key) => self.stop_brick(view, &key).await,
+            Move::Forget(key) => drop(self.bricks.lock().remove(&key)),
+            Move::Renew(key, epoch) => self.change_brick(&key, |record| record.epoch = epoch),
+            Move::Rename(key) => self.rename_brick(view, &key).await,
+            Move::Stop(key) => self.stop_brick(view, &key).await?,
             Move::Start(key) => {
-                let volume = view.any_volume(key.volume.as_str()).cloned();
-                let found = volume.as_ref().and_then(|volume| {
-                    volume.local_bricks(view.me).find(|(_, brick)| brick.path == key.path)
-                });
-                let (Some(volume), Some((_, brick))) = (&volume, found) else { return Ok(()) };
+                let Some((volume, brick)) = key.find(view) else { return Ok(()) };
                 let outcome = self.start_brick(view, volume, brick, &key).await;
-                if let Err(why) = &outcome {
-                    self.start_failed(volume, brick, &key, why);
-                }
-                outcome
+                outcome.inspect_err(|why| self.start_failed(volume, brick, &key, why))?;
             }
+        }
+        Ok(())
+    }
+
+    /// Changes the record of a brick, if it has one.
+    pub(super) fn change_brick(&self, key: &BrickKey, change: impl FnOnce(&mut BrickRecord)) {
+        if let Some(record) = self.bricks.lock().get_mut(key) {
+            change(record);
         }
     }
 
@@ -113,8 +102,8 @@ impl Supervisor {
     /// Adopts, attaches or spawns; on success the record says Running.
     async fn start_brick(
         self: &Arc<Supervisor>,
-        view: &Arc<View>,
-        volume: &Arc<Volume>,
+        view: &View,
+        volume: &Volume,
         brick: &Brick,
         key: &BrickKey,
     ) -> Result<(), String> {
@@ -134,8 +123,7 @@ impl Supervisor {
             None => {
                 // A folder in memory may be there in its place, which a forced start has marked.
                 self.mount_brick(volume, brick).await?;
-                let dir = self.host.dirs().bricks_run(volume);
-                self.host.make_dirs(&dir).await.map_err(|err| format!("{dir}: {err}"))?;
+                self.make_folder(&self.host.dirs().bricks_run(volume)).await?;
                 match self.attach_brick(view, volume, brick, &pid_file).await {
                     Some(running) => running,
                     None => self.spawn_brick(view, volume, brick, &pid_file).await?,
@@ -174,12 +162,9 @@ impl Supervisor {
         let (_, running) = brick::companion(view, volume, &brick.path, &self.bricks.lock())?;
         let volfile = self.host.dirs().brick_volfile(volume, brick);
         let call = ProcessCall::new(BrickProc::ATTACH, &volfile, Dict::new(), ATTACH_BOUND);
-        match self.call_until_up(&running, call).await {
-            Ok(()) => {}
-            Err(why) => {
-                tracing::warn!(path = brick.path, why, "attach failed, starting a process");
-                return None;
-            }
+        if let Err(why) = self.call_until_up(&running, call).await {
+            tracing::warn!(path = brick.path, why, "attach failed, starting a process");
+            return None;
         }
         // What makes the brick look alive to tools that read pid files.
         let text = format!("{}\n", running.pid);
@@ -191,7 +176,7 @@ impl Supervisor {
 
     async fn spawn_brick(
         self: &Arc<Supervisor>,
-        view: &Arc<View>,
+        view: &View,
         volume: &Volume,
         brick: &Brick,
         pid_file: &str,
@@ -225,8 +210,8 @@ impl Supervisor {
                 }
                 return outcome;
             }
-        } else if let Some(record) = self.bricks.lock().get_mut(key) {
-            record.state = State::Stopped;
+        } else {
+            self.change_brick(key, |record| record.state = State::Stopped);
         }
         self.processes_changed();
         self.unlink(&record.pid_file).await;
@@ -245,12 +230,9 @@ impl Supervisor {
         path: &str,
     ) -> Result<(), String> {
         let key = &BrickKey::new(volume, path);
-        let lock = self.volume_lock(&key.volume);
-        let _turn = lock.lock().await;
+        let _turn = self.turns.take(&key.volume).await;
         self.stop_brick(view, key).await?;
-        if let Some(record) = self.bricks.lock().get_mut(key) {
-            (record.state, record.retry) = (State::Dead, None);
-        }
+        self.change_brick(key, |record| (record.state, record.retry) = (State::Dead, None));
         Ok(())
     }
 
@@ -299,9 +281,7 @@ impl Supervisor {
 
     /// A brick that should not run and of which nothing is known: it may be from before this daemon.
     async fn stop_stray(&self, view: &View, key: &BrickKey) -> Result<(), String> {
-        let Some(volume) = view.any_volume(key.volume.as_str()) else { return Ok(()) };
-        let found = volume.local_bricks(view.me).find(|(_, brick)| brick.path == key.path);
-        let Some((_, brick)) = found else { return Ok(()) };
+        let Some((volume, brick)) = key.find(view) else { return Ok(()) };
         let pid_file = self.host.dirs().brick_pid_file(volume, brick);
         if let Some((running, process)) = self.running_brick(volume, brick).await {
             // A shared process may carry bricks that stay; with its last brick it ends itself.

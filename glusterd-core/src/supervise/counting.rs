@@ -35,10 +35,7 @@ impl Supervisor {
         let path = self.host.dirs().rebalance_counts_file(name, me);
         let known = match all.get(name) {
             Some(known) => Some(*known),
-            None => {
-                let bytes = self.host.read(&path, BYTES_MAX).await.unwrap_or_default();
-                TaskCounters::parse(&String::from_utf8_lossy(&bytes))
-            }
+            None => TaskCounters::parse(&self.host.text_of(&path, BYTES_MAX).await),
         };
         let known = known.filter(|known| known.task == task);
         let after = change(known.unwrap_or(TaskCounters::new(task)));

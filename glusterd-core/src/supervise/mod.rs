@@ -43,6 +43,7 @@ mod shd;
 mod shd_work;
 mod strays;
 mod supervisor;
+mod turns;
 
 pub use brick_work::{LOST_DISK, lost_disk};
 pub use launch::{LaunchSettings, ValgrindTool, server_port};
@@ -57,3 +58,4 @@ pub use service::{
 pub use serving::Failure;
 pub use session_trouble::SessionTrouble;
 pub use supervisor::{CallFailed, DeadProcess, ObservedRebalance, Supervisor};
+pub use turns::Turns;

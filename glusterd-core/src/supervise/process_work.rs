@@ -44,6 +44,23 @@ impl Supervisor {
         Err(format!("no port was free in {PORT_TRIES} tries"))
     }
 
+    /// For a process that listens on `socket` alone.
+    pub(super) async fn launch_on_socket(
+        &self,
+        command: &Command,
+        pid_file: &str,
+        socket: String,
+    ) -> Result<Running, String> {
+        match self.launch(command, pid_file).await? {
+            Launched::Up(process) => Ok(Running::portless(process.pid, socket)),
+            Launched::PortTaken => Err("its socket is taken".to_owned()),
+        }
+    }
+
+    pub(super) async fn make_folder(&self, folder: &str) -> Result<(), String> {
+        self.host.make_dirs(folder).await.map_err(|err| format!("{folder}: {err}"))
+    }
+
     fn reserve_port(&self) -> Option<Reserved<'_>> {
         let mut launching = self.launching_ports.lock();
         let free = |port| !launching.contains(&port) && self.host.port_is_free(port);
@@ -53,11 +70,7 @@ impl Supervisor {
     }
 
     /// Runs a launcher to its end and finds the daemon it left.
-    pub(super) async fn launch(
-        &self,
-        command: &Command,
-        pid_file: &str,
-    ) -> Result<Launched, String> {
+    async fn launch(&self, command: &Command, pid_file: &str) -> Result<Launched, String> {
         let _place = self.launching.acquire().await.expect("never closed");
         tracing::debug!(program = command.program, args = command.args.join(" "), "launching");
         let exit = self.host.run(command, LAUNCH_BOUND).await;
@@ -152,7 +165,7 @@ impl Supervisor {
     }
 }
 
-pub(super) enum Launched {
+enum Launched {
     Up(Process),
     PortTaken,
 }

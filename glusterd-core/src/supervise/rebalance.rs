@@ -77,25 +77,16 @@ pub fn decide(
 pub fn command(cx: LaunchContext<'_>, volume: &Volume, task: &Task) -> Command {
     let LaunchContext { dirs, view, .. } = cx;
     let name = &volume.name;
-    let options = [
-        "*dht.use-readdirp=no".to_owned(),
-        "*dht.lookup-unhashed=yes".to_owned(),
-        "*dht.assert-no-child-down=yes".to_owned(),
-        "*dht.readdir-optimize=on".to_owned(),
-    ];
-    let own = [
-        format!("*dht.rebalance-cmd={}", task.command),
-        format!("*dht.node-uuid={}", view.me),
-        format!("*dht.commit-hash={}", task.commit_hash),
-    ];
-    let option = |text: String| ["--xlator-option".to_owned(), text];
     let memory = volume.options.flag("config.memory-accounting") == Some(true);
     cx.program(GLUSTERFS, &format!("valgrind-{name}-rebalance.log"))
         .args(["-s", cx.server(), "--volfile-id", &format!("rebalance/{name}")])
         .args(server_port())
-        .args(options.into_iter().flat_map(option))
+        .xlator_options(["*dht.use-readdirp=no", "*dht.lookup-unhashed=yes"])
+        .xlator_options(["*dht.assert-no-child-down=yes", "*dht.readdir-optimize=on"])
         .args(["--process-name", "rebalance"])
-        .args(own.into_iter().flat_map(option))
+        .xlator_options([format!("*dht.rebalance-cmd={}", task.command)])
+        .xlator_options([format!("*dht.node-uuid={}", view.me)])
+        .xlator_options([format!("*dht.commit-hash={}", task.commit_hash)])
         .args(["--socket-file", &dirs.rebalance_socket(name, view.me)])
         .args(["--pid-file", &dirs.rebalance_pid_file(name, view.me)])
         .args(["-l", &format!("{}/{name}-rebalance.log", dirs.log)])

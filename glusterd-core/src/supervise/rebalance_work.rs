@@ -22,11 +22,10 @@ const STOP_BOUND: Duration = Duration::from_secs(10);
 impl Supervisor {
     pub(super) async fn converge_rebalance(
         self: &Arc<Supervisor>,
-        view: &Arc<View>,
+        view: &View,
         name: &VolumeName,
     ) -> Vec<String> {
-        let lock = self.volume_lock(name);
-        let _turn = lock.lock().await;
+        let _turn = self.turns.take(name).await;
         let volume = view.volumes.get(name);
         let moves = rebalance::decide(
             volume.map(AsRef::as_ref),
@@ -38,12 +37,11 @@ impl Supervisor {
         for step in moves {
             let outcome = match (step, volume) {
                 (RebalanceMove::Start, Some(volume)) => self.start_rebalance(view, volume).await,
-                (RebalanceMove::Start, None) => Ok(()),
                 (RebalanceMove::End, _) => self.end_rebalance(view, name).await,
                 (RebalanceMove::AskToStop, Some(volume)) => {
                     self.ask_rebalance_to_stop(view, volume).await
                 }
-                (RebalanceMove::AskToStop, None) => Ok(()),
+                (RebalanceMove::Start | RebalanceMove::AskToStop, None) => Ok(()),
                 (RebalanceMove::Forget, _) => {
                     self.rebalances.lock().remove(name);
                     self.counters.lock().await.remove(name);
@@ -57,7 +55,7 @@ impl Supervisor {
 
     async fn start_rebalance(
         self: &Arc<Supervisor>,
-        view: &Arc<View>,
+        view: &View,
         volume: &Volume,
     ) -> Result<(), String> {
         let Some(task) = rebalance::task_of(volume, view.me) else { return Ok(()) };
@@ -99,11 +97,10 @@ impl Supervisor {
     /// A text for the log.
     pub async fn resume_rebalance(
         self: &Arc<Supervisor>,
-        view: &Arc<View>,
+        view: &View,
         name: &VolumeName,
     ) -> Result<(), String> {
-        let lock = self.volume_lock(name);
-        let _turn = lock.lock().await;
+        let _turn = self.turns.take(name).await;
         let is_left = self.rebalances.lock().get(name).is_some_and(|record| {
             record.adopted && !record.launching && record.state.running().is_none()
         });
@@ -122,8 +119,7 @@ impl Supervisor {
         task: &Task,
     ) -> Result<Option<Running>, String> {
         let (name, dirs) = (&volume.name, self.host.dirs());
-        let folder = format!("{}/rebalance", dirs.volume(name));
-        self.host.make_dirs(&folder).await.map_err(|err| format!("{folder}: {err}"))?;
+        self.make_folder(&format!("{}/rebalance", dirs.volume(name))).await?;
         self.unlink(&dirs.rebalance_pid_file(name, view.me)).await;
         self.counted(view.me, name, task.id, TaskCounters::next_process).await;
         let cx = LaunchContext { settings: &self.settings, dirs, view };

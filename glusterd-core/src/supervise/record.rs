@@ -1,7 +1,8 @@
 //! What this daemon knows of its processes: started, found, stopped, dead.
 
 use crate::host::ProcessRef;
-use crate::model::{VolumeId, VolumeName};
+use crate::model::{Brick, Volume, VolumeId, VolumeName};
+use crate::store::View;
 use std::collections::BTreeMap;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -16,6 +17,13 @@ pub struct BrickKey {
 impl BrickKey {
     pub fn new(volume: &VolumeName, path: &str) -> BrickKey {
         BrickKey { volume: volume.clone(), path: path.to_owned() }
+    }
+
+    /// The brick of this node, with its volume.
+    pub(super) fn find<'v>(&self, view: &'v View) -> Option<(&'v Volume, &'v Brick)> {
+        let volume = view.any_volume(self.volume.as_str())?;
+        let (_, brick) = volume.local_bricks(view.me).find(|(_, brick)| brick.path == self.path)?;
+        Some((volume, brick))
     }
 }
 
@@ -32,6 +40,11 @@ pub struct Running {
 }
 
 impl Running {
+    /// One that listens on no port, and is nobody's to share.
+    pub fn portless(pid: i32, socket: String) -> Running {
+        Running { pid, port: 0, socket, is_multiplexing: false }
+    }
+
     pub fn reference(&self) -> ProcessRef {
         ProcessRef { pid: self.pid, marker: self.socket.clone() }
     }

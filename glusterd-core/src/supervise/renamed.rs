@@ -40,9 +40,7 @@ impl Supervisor {
     }
 
     pub(super) async fn rename_brick(&self, view: &View, key: &BrickKey) {
-        let Some(volume) = view.any_volume(key.volume.as_str()) else { return };
-        let found = volume.local_bricks(view.me).find(|(_, brick)| brick.path == key.path);
-        let Some((_, brick)) = found else { return };
+        let Some((volume, brick)) = key.find(view) else { return };
         let pid_file = self.host.dirs().brick_pid_file(volume, brick);
         let former = self.bricks.lock().get_mut(key).map(|record| {
             record.host.clone_from(&brick.host);

@@ -24,6 +24,29 @@ const READ_WHILE_RUNNING: &[&str] = &["checkpoint", "log-rsync-performance"];
 /// The volume, and the name of the session's folder.
 pub type SessionKey = (VolumeName, String);
 
+/// A session of a volume, as the node `me` has it.
+#[derive(Clone, Copy, Debug)]
+pub struct LocalSession<'a> {
+    pub volume: &'a Volume,
+    pub session: &'a ReplicationSession,
+    pub me: NodeId,
+}
+
+impl<'a> LocalSession<'a> {
+    pub fn all(volume: &'a Volume, me: NodeId) -> impl Iterator<Item = LocalSession<'a>> {
+        volume.sessions.iter().map(move |session| LocalSession { volume, session, me })
+    }
+
+    pub fn key(self) -> SessionKey {
+        (self.volume.name.clone(), self.session.secondary.folder(&self.volume.name))
+    }
+
+    /// Where its files are.
+    pub fn folder(self, dirs: &Dirs) -> String {
+        dirs.session(&self.volume.name, &self.session.secondary)
+    }
+}
+
 /// What a monitor is started with; when it changes, another one takes its place.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MonitorSetup {

@@ -6,11 +6,11 @@
 //! Facts: `changelogs/htime/HTIME.*` of a brick lists its changelogs, each name ending with a zero; those without
 //! changes are called `changelog` (features/changelog, v10.3).
 
-use super::replication::SessionKey;
+use super::replication::LocalSession;
 use super::session_trouble::SessionTrouble;
 use super::supervisor::Supervisor;
 use crate::host::{Command, Dirs};
-use crate::model::{Brick, ReplicationSession, Volume, strip_dash_path};
+use crate::model::{Brick, strip_dash_path};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -22,16 +22,11 @@ const END_BYTES: u64 = 8192;
 
 impl Supervisor {
     /// Starts the session's monitor anew if a brick has been silent for too long.
-    pub(super) async fn end_silence(
-        &self,
-        volume: &Volume,
-        session: &ReplicationSession,
-        key: &SessionKey,
-        bricks: Vec<&Brick>,
-    ) {
+    pub(super) async fn end_silence(&self, local: LocalSession<'_>) {
+        let (volume, key) = (local.volume, &local.key());
         let mut is_silent = false;
-        for brick in bricks {
-            is_silent |= self.is_silent(volume, session, brick).await;
+        for (_, brick) in volume.local_bricks(local.me) {
+            is_silent |= self.is_silent(local, brick).await;
         }
         let since = {
             let mut monitors = self.monitors.lock();
@@ -42,9 +37,8 @@ impl Supervisor {
         if since.is_none_or(|since| since.elapsed() < PATIENCE) {
             return;
         }
-        self.note_trouble(volume, session, key, Some(SessionTrouble::Unheard));
-        let lock = self.volume_lock(&volume.name);
-        let _turn = lock.lock().await;
+        self.note_trouble(local, Some(SessionTrouble::Unheard));
+        let _turn = self.turns.take(&volume.name).await;
         let running = {
             let mut monitors = self.monitors.lock();
             let Some(record) = monitors.get_mut(key) else { return };
@@ -57,22 +51,17 @@ impl Supervisor {
             running
         };
         let pid = running.map(|process| process.pid);
-        if let Err(why) = self.end_monitor(&volume.name, &session.secondary, pid).await {
+        if let Err(why) = self.end_monitor(&volume.name, &local.session.secondary, pid).await {
             tracing::warn!(why, "geo-replication");
         }
     }
 
-    async fn is_silent(
-        &self,
-        volume: &Volume,
-        session: &ReplicationSession,
-        brick: &Brick,
-    ) -> bool {
-        let report = self.worker_report(volume, session, &brick.path).await;
+    async fn is_silent(&self, local: LocalSession<'_>, brick: &Brick) -> bool {
+        let report = self.worker_report(local, &brick.path).await;
         if report.worker_status != "Active" || report.crawl_status != "Changelog Crawl" {
             return false;
         }
-        let changes = Dirs::session_changes(&volume.name, &session.secondary);
+        let changes = Dirs::session_changes(&local.volume.name, &local.session.secondary);
         let fetched = format!("{changes}/{}/.processing", strip_dash_path(&brick.path));
         // It works on some, and that may take its time.
         if self.host.list(&fetched).await.is_ok_and(|names| !names.is_empty()) {
@@ -83,11 +72,8 @@ impl Supervisor {
         let Some(newest) = names.iter().rfind(|name| name.starts_with("HTIME.")) else {
             return false;
         };
-        let tail = Command::new("tail").args([
-            "-c",
-            &END_BYTES.to_string(),
-            &format!("{folder}/{newest}"),
-        ]);
+        let newest = format!("{folder}/{newest}");
+        let tail = Command::new("tail").args(["-c", &END_BYTES.to_string(), &newest]);
         let end = self.host.output(&tail, BOUND, END_BYTES).await;
         end.is_ok_and(|(_, end)| has_unfetched(&end, report.last_synced))
     }

@@ -2,9 +2,9 @@
 //!
 //! Facts: `gsyncdstatus.py` (v10.3), and the files as recorded.
 
-use super::replication::{MonitorState, SessionKey};
+use super::replication::{LocalSession, SessionKey};
 use super::supervisor::Supervisor;
-use crate::model::{ReplicationSession, Volume};
+use crate::model::Volume;
 use crate::store::View;
 use serde::{Deserialize, Serialize};
 
@@ -67,20 +67,18 @@ impl Supervisor {
     /// Of the bricks on this node, in the order of sessions and bricks.
     pub async fn workers(&self, view: &View, volume: &Volume) -> Vec<BrickWorker> {
         let mut found = Vec::new();
-        let name = self.host.read("/proc/sys/kernel/hostname", 256).await.unwrap_or_default();
-        let name = String::from_utf8_lossy(&name).trim().to_owned();
-        for session in &volume.sessions {
-            let key = (volume.name.clone(), session.secondary.folder(&volume.name));
-            let (runs, trouble) = self.monitor_seen(&key);
+        let name = self.host.text_of("/proc/sys/kernel/hostname", 256).await.trim().to_owned();
+        for local in LocalSession::all(volume, view.me) {
+            let (runs, trouble) = self.monitor_seen(&local.key());
             for (_, brick) in volume.local_bricks(view.me) {
                 let node = if name.is_empty() { brick.host.clone() } else { name.clone() };
                 found.push(BrickWorker {
-                    session: session.number,
+                    session: local.session.number,
                     brick: brick.path.clone(),
                     node,
                     runs,
                     trouble: trouble.clone(),
-                    report: self.worker_report(volume, session, &brick.path).await,
+                    report: self.worker_report(local, &brick.path).await,
                 });
             }
         }
@@ -90,19 +88,11 @@ impl Supervisor {
     fn monitor_seen(&self, key: &SessionKey) -> (bool, Option<String>) {
         let monitors = self.monitors.lock();
         let Some(record) = monitors.get(key) else { return (false, None) };
-        (
-            matches!(record.state, MonitorState::Running { .. }),
-            record.trouble.map(|trouble| trouble.words().to_owned()),
-        )
+        (record.running().is_some(), record.trouble.map(|trouble| trouble.words().to_owned()))
     }
 
-    pub(super) async fn worker_report(
-        &self,
-        volume: &Volume,
-        session: &ReplicationSession,
-        brick: &str,
-    ) -> WorkerReport {
-        let folder = self.host.dirs().session(&volume.name, &session.secondary);
+    pub(super) async fn worker_report(&self, local: LocalSession<'_>, brick: &str) -> WorkerReport {
+        let folder = local.folder(self.host.dirs());
         let path = format!("{folder}/brick_{}.status", quoted_path(brick));
         let text = self.host.read(&path, FILE_BYTES_MAX).await.unwrap_or_default();
         serde_json::from_slice(&text).unwrap_or_default()

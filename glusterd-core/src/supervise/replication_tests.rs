@@ -1,6 +1,7 @@
 use super::*;
 use crate::host::fake::{FakeHost, Faults};
 use crate::host::{Host, RealHost};
+use crate::model::Volume;
 use crate::supervise::ports::Ports;
 use crate::supervise::sample::{self, FakeProcessClient};
 use crate::supervise::{LaunchSettings, Supervisor};

@@ -2,11 +2,11 @@
 //!
 //! What `ssh` has against the session's own key is asked of `ssh`; workers leave it out of their logs.
 
-use super::replication::SessionKey;
+use super::replication::{LocalSession, SessionKey};
 use super::session_trouble::{SessionTrouble, complaint};
 use super::supervisor::Supervisor;
 use crate::host::Command;
-use crate::model::{ReplicationSession, ReplicationState, Volume};
+use crate::model::ReplicationState;
 use crate::store::View;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -33,47 +33,38 @@ impl Supervisor {
     /// Looks at all sessions that should run here, not too often. `clock_ahead_s`: this node's clock against the
     /// pool's.
     pub async fn examine_sessions(&self, view: &View, clock_ahead_s: i64) {
-        for volume in view.started().filter(|volume| volume.local_bricks(view.me).next().is_some())
-        {
-            let started = |one: &&ReplicationSession| one.state == ReplicationState::Started;
-            for session in volume.sessions.iter().filter(started) {
-                let key = (volume.name.clone(), session.secondary.folder(&volume.name));
-                let is_failing = self.is_failing(view, volume, session, &key).await;
-                let is_clock_off = clock_ahead_s.unsigned_abs() > CLOCK_OFF_MAX_S
-                    || self.has_synced_future(view, volume, session).await;
-                let trouble = match (is_failing, is_clock_off) {
-                    (true, _) => match self.trouble_of_login(session, &key).await {
-                        Some(Some(SessionTrouble::WorkersFail)) if is_clock_off => {
-                            Some(Some(SessionTrouble::ClockOff))
-                        }
-                        found => found,
-                    },
-                    (false, true) => Some(Some(SessionTrouble::ClockOff)),
-                    (false, false) => self.trouble_of_sync(session, &key).await,
-                };
-                if let Some(trouble) = trouble {
-                    self.note_trouble(volume, session, &key, trouble);
-                }
-                if !is_failing {
-                    let bricks = volume.local_bricks(view.me).map(|(_, brick)| brick).collect();
-                    self.end_silence(volume, session, &key, bricks).await;
-                }
+        let has_bricks = |local: &LocalSession| local.volume.local_bricks(view.me).next().is_some();
+        let sessions: Vec<LocalSession> = started(view).filter(has_bricks).collect();
+        for local in sessions {
+            let is_failing = self.is_failing(local).await;
+            let is_clock_off = clock_ahead_s.unsigned_abs() > CLOCK_OFF_MAX_S
+                || self.has_synced_future(local).await;
+            let trouble = match (is_failing, is_clock_off) {
+                (true, _) => match self.trouble_of_login(local).await {
+                    Some(Some(SessionTrouble::WorkersFail)) if is_clock_off => {
+                        Some(Some(SessionTrouble::ClockOff))
+                    }
+                    found => found,
+                },
+                (false, true) => Some(Some(SessionTrouble::ClockOff)),
+                (false, false) => self.trouble_of_sync(local).await,
+            };
+            if let Some(trouble) = trouble {
+                self.note_trouble(local, trouble);
+            }
+            if !is_failing {
+                self.end_silence(local).await;
             }
         }
     }
 
-    async fn is_failing(
-        &self,
-        view: &View,
-        volume: &Volume,
-        session: &ReplicationSession,
-        key: &SessionKey,
-    ) -> bool {
+    async fn is_failing(&self, local: LocalSession<'_>) -> bool {
+        let key = &local.key();
         if self.monitors.lock().get(key).is_some_and(|record| record.is_failing(Instant::now())) {
             return true;
         }
-        for (_, brick) in volume.local_bricks(view.me) {
-            if self.worker_report(volume, session, &brick.path).await.worker_status == "Faulty" {
+        for (_, brick) in local.volume.local_bricks(local.me) {
+            if self.worker_report(local, &brick.path).await.worker_status == "Faulty" {
                 return true;
             }
         }
@@ -81,14 +72,9 @@ impl Supervisor {
     }
 
     /// Whether a worker has sent changes of a time that this node's clock has not reached.
-    async fn has_synced_future(
-        &self,
-        view: &View,
-        volume: &Volume,
-        session: &ReplicationSession,
-    ) -> bool {
-        for (_, brick) in volume.local_bricks(view.me) {
-            let synced = self.worker_report(volume, session, &brick.path).await.last_synced;
+    async fn has_synced_future(&self, local: LocalSession<'_>) -> bool {
+        for (_, brick) in local.volume.local_bricks(local.me) {
+            let synced = self.worker_report(local, &brick.path).await.last_synced;
             if synced.saturating_sub(self.host.unix_time_s()) > CLOCK_OFF_MAX_S {
                 return true;
             }
@@ -108,11 +94,8 @@ impl Supervisor {
     }
 
     /// `None`: not looked at now.
-    async fn trouble_of_login(
-        &self,
-        session: &ReplicationSession,
-        key: &SessionKey,
-    ) -> Option<Option<SessionTrouble>> {
+    async fn trouble_of_login(&self, local: LocalSession<'_>) -> Option<Option<SessionTrouble>> {
+        let (session, key) = (local.session, &local.key());
         if !self.is_due(key, LOOK) {
             return None;
         }
@@ -124,20 +107,14 @@ impl Supervisor {
             .args(["-c", r#"exec "$@" 2>&1"#, "sh", "ssh", "-n", "-oBatchMode=yes"])
             .args(["-oConnectTimeout=10", "-oStrictHostKeyChecking=no", "-i", &secret])
             .args(["-oIdentitiesOnly=yes", "-p", port, &login]);
-        let said = self
-            .host
-            .output(&command, BOUND, OUTPUT_BYTES_MAX)
-            .await
-            .unwrap_or((crate::host::Exit::TimedOut, Vec::new()));
-        Some(Some(complaint(&String::from_utf8_lossy(&said.1))))
+        let said = self.host.output(&command, BOUND, OUTPUT_BYTES_MAX).await;
+        let said = said.map(|(_, text)| text).unwrap_or_default();
+        Some(Some(complaint(&String::from_utf8_lossy(&said))))
     }
 
     /// Of a session that seems well.
-    async fn trouble_of_sync(
-        &self,
-        session: &ReplicationSession,
-        key: &SessionKey,
-    ) -> Option<Option<SessionTrouble>> {
+    async fn trouble_of_sync(&self, local: LocalSession<'_>) -> Option<Option<SessionTrouble>> {
+        let (session, key) = (local.session, &local.key());
         let known = self.monitors.lock().get(key).and_then(|record| record.trouble);
         let is_by_rsync = session.setting("sync-method").is_none_or(|method| method == "rsync");
         match known {
@@ -154,14 +131,9 @@ impl Supervisor {
         Some(loses.then_some(SessionTrouble::LosesFiles))
     }
 
-    pub(super) fn note_trouble(
-        &self,
-        volume: &Volume,
-        session: &ReplicationSession,
-        key: &SessionKey,
-        trouble: Option<SessionTrouble>,
-    ) {
-        let before = match self.monitors.lock().get_mut(key) {
+    pub(super) fn note_trouble(&self, local: LocalSession<'_>, trouble: Option<SessionTrouble>) {
+        let LocalSession { volume, session, .. } = local;
+        let before = match self.monitors.lock().get_mut(&local.key()) {
             Some(record) => record.note(trouble, Instant::now()),
             None => return,
         };
@@ -184,12 +156,9 @@ impl Supervisor {
     /// For whoever reports how this node is.
     pub fn troubled_sessions(&self, view: &View) -> Vec<TroubledSession> {
         let monitors = self.monitors.lock();
-        let sessions =
-            view.started().flat_map(|volume| volume.sessions.iter().map(move |s| (volume, s)));
-        let troubled = sessions.filter_map(|(volume, session)| {
-            let key = (volume.name.clone(), session.secondary.folder(&volume.name));
-            let is_wanted = session.state == ReplicationState::Started;
-            let trouble = monitors.get(&key).filter(|_| is_wanted)?.trouble?;
+        let troubled = started(view).filter_map(|local| {
+            let LocalSession { volume, session, .. } = local;
+            let trouble = monitors.get(&local.key())?.trouble?;
             Some(TroubledSession {
                 volume: volume.name.to_string(),
                 secondary: session.secondary.to_string(),
@@ -199,4 +168,10 @@ impl Supervisor {
         });
         troubled.collect()
     }
+}
+
+/// Sessions that are started, of volumes that are.
+fn started(view: &View) -> impl Iterator<Item = LocalSession<'_>> {
+    let all = view.started().flat_map(|volume| LocalSession::all(volume, view.me));
+    all.filter(|local| local.session.state == ReplicationState::Started)
 }

@@ -5,13 +5,13 @@
 use super::process_work::LAUNCH_BOUND;
 use super::record::Running;
 use super::replication::{
-    MonitorMove, MonitorRecord, MonitorSetup, MonitorState, SessionKey, command, conf_file, decide,
-    wanted,
+    LocalSession, MonitorMove, MonitorRecord, MonitorSetup, MonitorState, SessionKey, command,
+    conf_file, decide, wanted,
 };
 use super::supervisor::Supervisor;
 use crate::host::{Dirs, Process, ProcessRef, Signal};
 use crate::mirror::replication::{as_files_say, conf, note, note_path, settings};
-use crate::model::{ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeName};
+use crate::model::{ReplicationState, SecondaryVolume, VolumeName};
 use crate::store::View;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
@@ -30,11 +30,10 @@ impl Supervisor {
     /// Brings the sessions of one volume in line. Returns what failed.
     pub(super) async fn converge_sessions(
         self: &Arc<Supervisor>,
-        view: &Arc<View>,
+        view: &View,
         name: &VolumeName,
     ) -> Vec<String> {
-        let lock = self.volume_lock(name);
-        let _turn = lock.lock().await;
+        let _turn = self.turns.take(name).await;
         self.put_sessions_in_line(view, name).await
     }
 
@@ -43,8 +42,7 @@ impl Supervisor {
     pub async fn tend_sessions(self: &Arc<Supervisor>, wanted: impl Fn() -> Arc<View>) {
         let view = wanted();
         for name in view.volumes.values().filter(|one| one.is_replicating()).map(|one| &one.name) {
-            let lock = self.volume_lock(name);
-            let _turn = lock.lock().await;
+            let _turn = self.turns.take(name).await;
             for why in self.put_sessions_in_line(&wanted(), name).await {
                 tracing::warn!(volume = %name, why, "geo-replication");
             }
@@ -53,7 +51,7 @@ impl Supervisor {
 
     async fn put_sessions_in_line(
         self: &Arc<Supervisor>,
-        view: &Arc<View>,
+        view: &View,
         name: &VolumeName,
     ) -> Vec<String> {
         let volume = view.volumes.get(name);
@@ -69,27 +67,25 @@ impl Supervisor {
             failures.extend(self.forget_session(&key).await.err());
         }
         let Some(volume) = volume else { return failures };
-        for session in sessions {
-            failures.extend(self.converge_session(view, volume, session).await.err());
+        for local in LocalSession::all(volume, view.me) {
+            failures.extend(self.converge_session(local).await.err());
         }
         failures
     }
 
     async fn converge_session(
         self: &Arc<Supervisor>,
-        view: &Arc<View>,
-        volume: &Volume,
-        session: &ReplicationSession,
+        local: LocalSession<'_>,
     ) -> Result<(), String> {
-        let key = (volume.name.clone(), session.secondary.folder(&volume.name));
-        let wanted = wanted(volume, session, view.me);
+        let LocalSession { volume, session, me } = local;
+        let (key, wanted) = (local.key(), wanted(volume, session, me));
         let known = self.monitors.lock().get(&key).cloned();
         let is_known = known.is_some();
         let mut record = match known {
             Some(record) => record,
-            None => self.found_monitor(volume, session, wanted).await,
+            None => self.found_monitor(local, wanted).await,
         };
-        let setup = MonitorSetup::wanted(volume, session, view.me);
+        let setup = MonitorSetup::wanted(volume, session, me);
         let step = decide(wanted, &setup, session.starts, &record, Instant::now());
         if matches!(step, MonitorMove::Stop | MonitorMove::Replace) {
             // First, so that its end is none that surprises.
@@ -98,13 +94,12 @@ impl Supervisor {
             self.monitors.lock().insert(key.clone(), record.clone());
             self.end_monitor(&volume.name, &session.secondary, ending.map(|one| one.pid)).await?;
         }
-        self.note_session(volume, session).await?;
-        self.write_conf(volume, session).await?;
+        self.note_session(local).await?;
+        self.write_conf(local).await?;
         let failed = match step {
             MonitorMove::Start | MonitorMove::Replace => {
                 record.setup = setup;
-                let started = self.start_monitor(view, volume, session).await;
-                match started {
+                match self.start_monitor(local).await {
                     Ok(process) => {
                         let since = Instant::now();
                         record.state = MonitorState::Running { process, is_paused: false, since };
@@ -134,25 +129,24 @@ impl Supervisor {
             self.processes_changed();
         }
         running.into_iter().for_each(|process| self.watch(process));
-        self.write_state(volume, session).await?;
+        self.write_state(local).await?;
         failed.map_or(Ok(()), Err)
     }
 
     /// One that a former daemon has started, ours or stock's.
     async fn found_monitor(
         &self,
-        volume: &Volume,
-        session: &ReplicationSession,
+        local: LocalSession<'_>,
         wanted: ReplicationState,
     ) -> MonitorRecord {
+        let LocalSession { volume, session, .. } = local;
         let conf_file = conf_file(self.host.dirs(), volume, session);
         let mut record = MonitorRecord::stopped(&session.secondary);
         let pid_file = Dirs::monitor_pid_file(&volume.name, &session.secondary);
         let Some(process) = self.monitor_of(&pid_file, &conf_file).await else { return record };
-        let conf = self.host.read(&conf_file, FILE_BYTES_MAX).await.unwrap_or_default();
-        record.setup = MonitorSetup::found(&process, &settings(&String::from_utf8_lossy(&conf)));
-        let process =
-            Running { pid: process.pid, port: 0, socket: conf_file, is_multiplexing: false };
+        let conf = self.host.text_of(&conf_file, FILE_BYTES_MAX).await;
+        record.setup = MonitorSetup::found(&process, &settings(&conf));
+        let process = Running::portless(process.pid, conf_file);
         // Whether it is paused cannot be told: it is told once more what it is to do.
         let is_paused = wanted == ReplicationState::Started;
         record.state = MonitorState::Running { process, is_paused, since: Instant::now() };
@@ -163,16 +157,12 @@ impl Supervisor {
         self.host.process_of(pid_file).await.filter(|process| process.has(conf_file))
     }
 
-    async fn start_monitor(
-        &self,
-        view: &View,
-        volume: &Volume,
-        session: &ReplicationSession,
-    ) -> Result<Running, String> {
+    async fn start_monitor(&self, local: LocalSession<'_>) -> Result<Running, String> {
+        let LocalSession { volume, session, me } = local;
         // Workers work on when their monitor has died, and there can be one for a brick.
         self.end_monitor(&volume.name, &session.secondary, None).await?;
         let dirs = self.host.dirs();
-        let mut command = command(dirs, volume, session, view.me);
+        let mut command = command(dirs, volume, session, me);
         if self.speaks_inet6() {
             command.args.insert(0, "--inet6".to_owned());
         }
@@ -195,8 +185,7 @@ impl Supervisor {
         let until = Instant::now() + APPEARS;
         loop {
             if let Some(process) = self.monitor_of(&pid_file, &conf_file).await {
-                let pid = process.pid;
-                return Ok(Running { pid, port: 0, socket: conf_file, is_multiplexing: false });
+                return Ok(Running::portless(process.pid, conf_file));
             }
             if Instant::now() >= until {
                 return Err(silent());
@@ -213,8 +202,7 @@ impl Supervisor {
         pid: Option<i32>,
     ) -> Result<(), String> {
         let pid_file = Dirs::monitor_pid_file(primary, secondary);
-        let noted = self.host.read(&pid_file, 64).await.unwrap_or_default();
-        let noted = String::from_utf8_lossy(&noted).trim().parse::<i32>().ok();
+        let noted = self.host.text_of(&pid_file, 64).await.trim().parse::<i32>().ok();
         let Some(pid) = pid.or(noted) else { return Ok(()) };
         let group = ProcessRef { pid, marker: secondary.to_string() };
         let text = |error: std::io::Error| format!("The monitor of {secondary}: {error}");
@@ -246,18 +234,11 @@ impl Supervisor {
     }
 
     /// So that the next start sees whether another daemon has changed the session.
-    async fn note_session(
-        &self,
-        volume: &Volume,
-        session: &ReplicationSession,
-    ) -> Result<(), String> {
+    async fn note_session(&self, local: LocalSession<'_>) -> Result<(), String> {
+        let LocalSession { volume, session, .. } = local;
         let dirs = self.host.dirs();
-        let folder = dirs.session(&volume.name, &session.secondary);
-        let read = async |path: String| {
-            let bytes = self.host.read(&path, FILE_BYTES_MAX).await.unwrap_or_default();
-            String::from_utf8_lossy(&bytes).into_owned()
-        };
-        let status = read(format!("{folder}/monitor.status")).await;
+        let read = async |path: String| self.host.text_of(&path, FILE_BYTES_MAX).await;
+        let status = read(format!("{}/monitor.status", local.folder(dirs))).await;
         let conf = read(conf_file(dirs, volume, session)).await;
         let now = as_files_say(session, &status, &conf);
         let text = note(session, now.as_ref().unwrap_or(session));
@@ -271,11 +252,8 @@ impl Supervisor {
     }
 
     /// Workers read it while they run, and their monitor has a line of its own in it.
-    async fn write_conf(
-        &self,
-        volume: &Volume,
-        session: &ReplicationSession,
-    ) -> Result<(), String> {
+    async fn write_conf(&self, local: LocalSession<'_>) -> Result<(), String> {
+        let LocalSession { volume, session, .. } = local;
         let path = conf_file(self.host.dirs(), volume, session);
         let now = self.host.read(&path, FILE_BYTES_MAX).await;
         let chosen = |text: &str| {
@@ -287,20 +265,13 @@ impl Supervisor {
         if now.is_ok_and(|now| chosen(&String::from_utf8_lossy(&now)) == chosen(&text)) {
             return Ok(());
         }
-        let folder = self.host.dirs().session(&volume.name, &session.secondary);
-        let made = self.host.make_dirs(&folder).await;
-        made.map_err(|error| format!("{folder}: {error}"))?;
+        self.make_folder(&local.folder(self.host.dirs())).await?;
         self.host.write(&path, text.as_bytes()).await.map_err(|error| format!("{path}: {error}"))
     }
 
-    async fn write_state(
-        &self,
-        volume: &Volume,
-        session: &ReplicationSession,
-    ) -> Result<(), String> {
-        let folder = self.host.dirs().session(&volume.name, &session.secondary);
-        let path = format!("{folder}/monitor.status");
-        let text = session.state.text().as_bytes();
+    async fn write_state(&self, local: LocalSession<'_>) -> Result<(), String> {
+        let path = format!("{}/monitor.status", local.folder(self.host.dirs()));
+        let text = local.session.state.text().as_bytes();
         if self.host.read(&path, FILE_BYTES_MAX).await.is_ok_and(|now| now == text) {
             return Ok(());
         }

@@ -246,7 +246,7 @@ impl ServiceInstance<'_> {
             .args(process_name.iter().copied())
             .args(cx.localtime())
             .args(["--brick-port", &port.to_string()])
-            .args(["--xlator-option", &format!("{volume}-server.listen-port={port}")])
+            .xlator_options([format!("{volume}-server.listen-port={port}")])
             .args(self.kind.tail.iter().copied())
     }
 }

@@ -2,7 +2,6 @@
 
 use super::launch::LaunchContext;
 use super::notices::HEALER;
-use super::process_work::Launched;
 use super::record::{Running, State};
 use super::service::{
     SERVICES, ServiceInstance, ServiceKey, ServiceKind, ServiceMove, ServiceRecord, ServiceScope,
@@ -118,10 +117,7 @@ impl Supervisor {
         topology: u64,
         outcome: Result<Running, String>,
     ) -> Result<(), String> {
-        let state = match &outcome {
-            Ok(running) => State::Running(running.clone()),
-            Err(_) => State::Dead,
-        };
+        let state = outcome.clone().map_or(State::Dead, State::Running);
         let pid_file = service.pid_file(self.host.dirs());
         let record = ServiceRecord { state, stamp, topology, pid_file };
         self.services.lock().insert(key(service), record);
@@ -139,24 +135,16 @@ impl Supervisor {
     ) -> Result<Running, String> {
         let dirs = self.host.dirs();
         for folder in service.folders(dirs) {
-            self.host.make_dirs(&folder).await.map_err(|err| format!("{folder}: {err}"))?;
+            self.make_folder(&folder).await?;
         }
         let cx = LaunchContext { settings: &self.settings, dirs, view };
         let (pid_file, socket) = (service.pid_file(dirs), service.socket(dirs, view.me));
-        let (pid, port) = match service.kind.scope {
-            ServiceScope::Volume => {
-                let make = |port| service.command(cx, port);
-                let (process, port) = self.launch_on_port(make, &pid_file).await?;
-                (process.pid, port)
-            }
-            ServiceScope::Node | ServiceScope::Attached => {
-                match self.launch(&service.command(cx, 0), &pid_file).await? {
-                    Launched::Up(process) => (process.pid, 0),
-                    Launched::PortTaken => return Err("its socket is taken".into()),
-                }
-            }
-        };
-        Ok(Running { pid, port, socket, is_multiplexing: false })
+        if service.kind.scope != ServiceScope::Volume {
+            return self.launch_on_socket(&service.command(cx, 0), &pid_file, socket).await;
+        }
+        let (process, port) =
+            self.launch_on_port(|port| service.command(cx, port), &pid_file).await?;
+        Ok(Running { pid: process.pid, port, socket, is_multiplexing: false })
     }
 
     /// A live process of this service that a former daemon left.

@@ -102,7 +102,7 @@ pub fn command(cx: LaunchContext<'_>, volume: &VolumeName) -> Command {
         .args(cx.localtime())
         .args(cx.log_level())
         .args(cx.io_engine())
-        .args(["--xlator-option", &format!("*replicate*.node-uuid={}", view.me)])
+        .xlator_options([format!("*replicate*.node-uuid={}", view.me)])
         .args(["--process-name", "glustershd", "--client-pid=-6"])
 }
 

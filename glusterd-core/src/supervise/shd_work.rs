@@ -3,7 +3,6 @@
 use super::launch::LaunchContext;
 use super::notices::HEALER;
 use super::process_client::ProcessCall;
-use super::process_work::Launched;
 use super::record::{Running, State};
 use super::service::topology;
 use super::service_work::VOLFILE_BYTES_MAX;
@@ -24,7 +23,7 @@ const LAUNCH_TRIES: usize = 3;
 const LAUNCH_PAUSE: Duration = Duration::from_millis(500);
 
 impl Supervisor {
-    pub(super) async fn converge_shd(self: &Arc<Supervisor>, view: &Arc<View>) -> Vec<Failure> {
+    pub(super) async fn converge_shd(self: &Arc<Supervisor>, view: &View) -> Vec<Failure> {
         let mut failures = Vec::new();
         let (mut texts, mut shapes) = (BTreeMap::new(), BTreeMap::new());
         for volume in view.volumes.values().filter(|volume| shd::is_served(volume)) {
@@ -64,7 +63,7 @@ impl Supervisor {
 
     async fn perform_shd(
         self: &Arc<Supervisor>,
-        view: &Arc<View>,
+        view: &View,
         step: ShdMove,
         texts: &BTreeMap<VolumeName, Vec<u8>>,
     ) -> Result<(), String> {
@@ -89,7 +88,7 @@ impl Supervisor {
     /// its pid file, and that lets no other one up.
     async fn launch_shd_alone(
         self: &Arc<Supervisor>,
-        view: &Arc<View>,
+        view: &View,
         name: &VolumeName,
         texts: &BTreeMap<VolumeName, Vec<u8>>,
     ) -> Result<(), String> {
@@ -104,7 +103,7 @@ impl Supervisor {
 
     async fn launch_shd(
         self: &Arc<Supervisor>,
-        view: &Arc<View>,
+        view: &View,
         name: &VolumeName,
         texts: &BTreeMap<VolumeName, Vec<u8>>,
     ) -> Result<(), String> {
@@ -112,33 +111,25 @@ impl Supervisor {
         self.make_shd_folder(name).await?;
         let cx = LaunchContext { settings: &self.settings, dirs, view };
         let pid_file = dirs.shd_pid_file(name);
-        let launched = self.launch(&shd::command(cx, name), &pid_file).await;
-        let outcome = launched.and_then(|launched| match launched {
-            Launched::Up(process) => Ok(process),
-            Launched::PortTaken => Err("its socket is taken".to_owned()),
-        });
+        let socket = dirs.shd_socket(name, view.me);
+        let outcome = self.launch_on_socket(&shd::command(cx, name), &pid_file, socket).await;
         let (state, served) = match &outcome {
-            Ok(process) => {
-                let socket = dirs.shd_socket(name, view.me);
+            Ok(running) => {
                 let shape = texts.get(name).map_or(0, |text| topology(text));
-                let running = Running { pid: process.pid, port: 0, socket, is_multiplexing: false };
-                (State::Running(running), BTreeMap::from([(name.clone(), shape)]))
+                (State::Running(running.clone()), BTreeMap::from([(name.clone(), shape)]))
             }
             Err(_) => (State::Dead, BTreeMap::new()),
         };
-        let running = state.running().cloned();
         *self.shd.lock() = Some(ShdRecord { state, served, stamp: Vec::new() });
         self.processes_changed();
-        if let Some(running) = running {
-            self.host.tell_operators(&OperatorEvent::ServiceConnected(HEALER));
-            self.watch(running);
-        }
-        outcome.map(drop)
+        let running = outcome?;
+        self.host.tell_operators(&OperatorEvent::ServiceConnected(HEALER));
+        self.watch(running);
+        Ok(())
     }
 
     async fn make_shd_folder(&self, name: &VolumeName) -> Result<(), String> {
-        let folder = format!("{}/shd/{name}", self.host.dirs().run);
-        self.host.make_dirs(&folder).await.map_err(|err| format!("{folder}: {err}"))
+        self.make_folder(&format!("{}/shd/{name}", self.host.dirs().run)).await
     }
 
     async fn attach_shd(

@@ -7,9 +7,10 @@ use super::process_client::{ProcessCall, ProcessClient};
 use super::rebalance::RebalanceRecord;
 use super::record::{BrickKey, BrickRecords, Running, State, WatchedVolumes};
 use super::replication::{MonitorRecord, SessionKey};
-use super::service::{SELF_HEAL, SERVICES, ServiceKey, ServiceKind, ServiceRecord};
+use super::service::{SELF_HEAL, SERVICES, ServiceKey, ServiceKind, ServiceRecord, daemons_of};
 use super::serving::{Failure, Serving};
 use super::shd::ShdRecord;
+use super::turns::Turns;
 use crate::host::Host;
 use crate::model::{Volume, VolumeName};
 use crate::rpc::Dict;
@@ -17,9 +18,9 @@ use crate::rpc::brick::{BrickAnswer, BrickProc};
 use crate::rpc::client::CallError;
 use crate::store::{Freshness, View};
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
@@ -85,7 +86,8 @@ pub struct Supervisor {
     pub(super) serving: Serving,
     pub(super) watched: Mutex<HashSet<Running>>,
     pub(super) tasks: Mutex<Vec<AbortOnDropHandle<()>>>,
-    locks: Mutex<HashMap<VolumeName, Weak<tokio::sync::Mutex<()>>>>,
+    /// A volume's processes are changed by one task at a time.
+    pub(super) turns: Turns<VolumeName>,
     changed: watch::Sender<u64>,
 }
 
@@ -116,23 +118,12 @@ impl Supervisor {
             serving: Serving::default(),
             watched: Mutex::default(),
             tasks: Mutex::default(),
-            locks: Mutex::default(),
+            turns: Turns::default(),
             changed: watch::Sender::new(0),
         });
         let follower = tokio::spawn(Supervisor::follow_ports(Arc::downgrade(&supervisor)));
         supervisor.tasks.lock().push(AbortOnDropHandle::new(follower));
         supervisor
-    }
-
-    pub(super) fn volume_lock(&self, name: &VolumeName) -> Arc<tokio::sync::Mutex<()>> {
-        let mut locks = self.locks.lock();
-        locks.retain(|_, lock| lock.strong_count() > 0);
-        if let Some(lock) = locks.get(name).and_then(Weak::upgrade) {
-            return lock;
-        }
-        let lock = Arc::new(tokio::sync::Mutex::new(()));
-        locks.insert(name.clone(), Arc::downgrade(&lock));
-        lock
     }
 
     pub(super) fn processes_changed(&self) {
@@ -192,8 +183,7 @@ impl Supervisor {
 
     /// The services that `volume status` lists for this volume, in its order.
     pub fn services(&self, volume: &Volume) -> Vec<(&'static ServiceKind, Option<Running>)> {
-        let needed = |kind: &&ServiceKind| volume.is_started() && (kind.needs)(volume);
-        let listed = SERVICES.into_iter().filter(|kind| !kind.title.is_empty()).filter(needed);
+        let listed = daemons_of(volume).filter(|kind| !kind.title.is_empty());
         listed.map(|kind| (kind, self.service(kind.name, &volume.name))).collect()
     }
 
