@@ -1,13 +1,13 @@
 //! The conformance suite on three replicas of ConCoord itself, which `scripts/concoord` installs.
 //!
-//! They keep nothing on disk, so one of them at least has to live: the cases that kill servers run on the stand-ins alone.
+//! The cases that kill or stop servers run on the stand-ins alone: replicas keep nothing on disk, and one that was stopped
+//! by a signal never reads from the network again.
 
 #[allow(dead_code, reason = "the other test programs use the rest")]
 mod service;
 
 use async_trait::async_trait;
 use backend_concoord::Concoord;
-use conformance::servers::set_paused;
 use conformance::{Fault, Hooks, ProxyHarness, Tcp, Timing, network};
 use coord_api::{Backend, Coordinator, ErrorKind, OpenOpts, Result};
 use std::collections::BTreeSet;
@@ -73,10 +73,6 @@ impl Replicas {
             }
         }
     }
-
-    fn set_paused(&self, at: usize, paused: bool) {
-        set_paused(&self.running.lock().unwrap()[at].0, paused);
-    }
 }
 
 fn url(servers: &[SocketAddr], ns: &str) -> String {
@@ -114,14 +110,7 @@ impl Tcp for Replicas {
 
     fn hooks(&self) -> Hooks {
         let servers = PORTS.len();
-        Hooks {
-            servers,
-            pause: true,
-            expire: true,
-            wipe: true,
-            leader_only: true,
-            ..Hooks::default()
-        }
+        Hooks { servers, expire: true, wipe: true, leader_only: true, ..Hooks::default() }
     }
 
     fn timing(&self) -> Timing {
@@ -131,7 +120,6 @@ impl Tcp for Replicas {
 
     async fn inject(&self, fault: &Fault) -> Result<()> {
         match fault {
-            Fault::PauseServer(at) => self.set_paused(*at, true),
             Fault::WipeCluster => tokio::task::block_in_place(|| self.start_anew()),
             Fault::SessionExpiry(session) => {
                 let spaces: BTreeSet<String> =
@@ -141,13 +129,6 @@ impl Tcp for Replicas {
                 }
             }
             _ => return Err(ErrorKind::Unsupported("this fault").into()),
-        }
-        Ok(())
-    }
-
-    async fn heal(&self, fault: &Fault) -> Result<()> {
-        if let Fault::PauseServer(at) = fault {
-            self.set_paused(*at, false);
         }
         Ok(())
     }

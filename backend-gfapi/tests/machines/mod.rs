@@ -6,18 +6,20 @@
 use async_trait::async_trait;
 use conformance::{Fault, Harness, Hooks, Timing};
 use coord_api::{Coordinator, Result};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 pub struct OnMachines<H> {
     inner: H,
     /// The machine of each pinned client.
     pinned: Mutex<BTreeMap<usize, usize>>,
+    /// The namespaces of cases that run.
+    in_use: tokio::sync::Mutex<BTreeSet<String>>,
 }
 
 impl<H: Harness> OnMachines<H> {
     pub fn new(inner: H) -> OnMachines<H> {
-        OnMachines { inner, pinned: Mutex::default() }
+        OnMachines { inner, pinned: Mutex::default(), in_use: Default::default() }
     }
 
     /// What a fault of machines does to the clients on them.
@@ -51,7 +53,19 @@ impl<H: Harness> Harness for OnMachines<H> {
     }
 
     async fn connect(&self, ns: &str, client: usize) -> Result<Arc<dyn Coordinator>> {
+        self.in_use.lock().await.insert(ns.to_owned());
         self.inner.connect(ns, client).await
+    }
+
+    /// Empties the bricks whenever no case runs. Healing reads the whole folder, and the files of all former cases would
+    /// be many times those of a pool, whose log is trimmed.
+    async fn destroy(&self, ns: &str) -> Result<()> {
+        let mut in_use = self.in_use.lock().await;
+        in_use.retain(|name| !name.starts_with(ns));
+        match in_use.is_empty() {
+            true => self.inner.inject(&Fault::WipeCluster).await,
+            false => Ok(()),
+        }
     }
 
     async fn inject(&self, fault: &Fault) -> Result<()> {
