@@ -193,6 +193,7 @@ impl Draft {
             "event-threads" => drop(within(key, value, 1, 32)?),
             "ping-timeout" => check_seconds(key, value, 300)?,
             "transport.listen-backlog" => drop(within(key, value, 0, u32::MAX)?),
+            // Stock's daemon declares it, and does not read it either.
             "snap-brick-path" => drop(path(key, value)?),
             _ => set.other_options.push((key.to_owned(), value.to_owned())),
         }

@@ -5,14 +5,14 @@
 //!
 //! Facts: glusterd-store.c:2700-3200 (info), 2400-2650 (bricks), 2057-2200 (glusterd.info) (v10.3).
 
-use super::replication::{SESSIONS_MAX, session};
+use super::replication::session;
 use super::text::{OP_REBALANCE, OP_REMOVE_BRICK, SNAPSHOT_KEYS, logical_volume};
 use crate::model::{
     Brick, BrickMount, Credentials, DefragStatus, Global, Kind, Layout, NodeId, OP_VERSION_MAX,
     OP_VERSION_MIN, OptionList, Peer, PeerState, SnapshotName, SnapshotOf, Status, Task, TaskKind,
     ThinArbiter, Transport, Volume, VolumeId, VolumeName, VolumeSnapshot,
 };
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::str::FromStr;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -55,6 +55,11 @@ impl<'a> Lines<'a> {
     fn take(&mut self, key: &str) -> Option<&'a str> {
         let at = self.places.get_mut(key)?.pop()?;
         self.pairs[at].take().map(|(_, value)| value)
+    }
+
+    /// Of the keys that are `stem` and a number, the lowest first.
+    fn numbers_after(&self, stem: &str) -> BTreeSet<u32> {
+        self.places.keys().filter_map(|key| key.strip_prefix(stem)?.parse().ok()).collect()
     }
 
     /// What nobody has taken, in the order of the file.
@@ -152,7 +157,7 @@ pub fn volume(
         let Brick { host, path, .. } = brick(file(name)?)?;
         volume.thin_arbiter = Some(ThinArbiter { host, path });
     }
-    for number in 1..=SESSIONS_MAX {
+    for number in lines.numbers_after("secondary") {
         let key = format!("secondary{number}");
         if let Some(value) = lines.take(&key) {
             let read = session(number, value).ok_or_else(|| bad(&key, value, "no session"))?;
@@ -247,8 +252,8 @@ fn task(text: &str) -> Result<Option<Task>, ParseError> {
     let mut lines = Lines::of(text)?;
     let command: u32 = lines.number_or("rebalance_status", 0)?;
     let mut status = lines.known("status", |text| code(text, DefragStatus::from_code))?;
-    let left = lines.number_or("failures", 0u64)? + lines.number_or("skipped", 0u64)?;
-    if status == DefragStatus::Complete && left > 0 {
+    let left = [lines.number_or("failures", 0u64)?, lines.number_or("skipped", 0u64)?];
+    if status == DefragStatus::Complete && left != [0, 0] {
         // Whoever takes the volume over does not see this node's counters.
         status = DefragStatus::Failed;
     }
@@ -318,7 +323,8 @@ mod tests {
     use super::*;
     use crate::mirror::note::{state_of_volume, volume_state};
     use crate::mirror::text;
-    use crate::model::Release;
+    use crate::model::{Release, ReplicationSession};
+    use crate::supervise::sample;
     use std::time::{Duration, Instant};
 
     #[test]
@@ -328,6 +334,24 @@ mod tests {
         let begun = Instant::now();
         assert_eq!(peer(&text).unwrap().hostnames.len(), 199_999);
         assert!(begun.elapsed() < Duration::from_secs(10), "{:?}", begun.elapsed());
+    }
+
+    /// Each new session gets the highest number and one.
+    #[test]
+    fn a_session_with_any_number_is_read() {
+        let mut written = sample::volume("v", &[]);
+        let session = ReplicationSession { number: 65, ..sample::session("node3::sv") };
+        written.sessions.push(session);
+        let info = text::info_of(&written, 100_000, Release::default());
+        let read = volume(&written.name, &info, &BTreeMap::new(), None).unwrap();
+        assert_eq!((read.sessions, read.options), (written.sessions, written.options));
+    }
+
+    #[test]
+    fn counters_of_a_damaged_file_do_not_overflow() {
+        let most = u64::MAX;
+        let text = format!("status=3\nrebalance_op={OP_REBALANCE}\nfailures={most}\nskipped=1\n");
+        assert_eq!(task(&text).unwrap().unwrap().status, DefragStatus::Failed);
     }
 
     /// As 11.1 writes them after a restore.

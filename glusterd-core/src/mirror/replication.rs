@@ -14,8 +14,6 @@ use crate::model::{
 use std::fmt::Write;
 use std::path::Path;
 
-/// Of one volume.
-pub const SESSIONS_MAX: u32 = 64;
 /// Written by the monitor as well, and never chosen: it follows from the ids of both volumes.
 const TIME_ATTRIBUTE: &str = "stime-xattr-prefix";
 

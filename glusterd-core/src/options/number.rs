@@ -151,7 +151,7 @@ fn float(text: &str) -> Option<(f64, &str)> {
         return Some((text[..end].parse().ok()?, &text[end..]));
     }
     if lower.starts_with("0x") {
-        let (value, tail) = long(text, 16).or_else(|| long(text, 0))?;
+        let (value, tail) = long(text, 0)?;
         return Some((value as f64, tail));
     }
     let bytes = text.as_bytes();
@@ -227,6 +227,7 @@ mod tests {
         check("x", None);
         assert_eq!(percent("70%"), Some(70.0));
         assert_eq!(percent("1e2"), Some(100.0));
+        assert_eq!(percent("0x10%"), Some(16.0));
         assert_eq!(percent("%"), None);
         assert_eq!(percent_or_size("10%"), Some(PercentOrSize::Percent(10.0)));
         assert_eq!(percent_or_size("1.5KB"), Some(PercentOrSize::Size(1536.0)));

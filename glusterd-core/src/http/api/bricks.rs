@@ -99,7 +99,8 @@ pub async fn add(volume: VolumeToChange, Body(more): Body<MoreBricks>) -> Volume
     let force = if more.force { "1" } else { "0" };
     let pairs = [("volname", name.as_str()), ("count", &count), ("bricks", &all), ("force", force)];
     let replica = more.replica.map(|count| format!(" replica {count}")).unwrap_or_default();
-    let words = format!("volume add-brick {name}{replica} {all}");
+    let last = if more.force { " force" } else { "" };
+    let words = format!("volume add-brick {name}{replica} {all}{last}");
     let given = GivenCommand::new(CliProc::ADD_BRICK, words, &pairs);
     volume.change(given.with_some("replica-count", more.replica)).await
 }

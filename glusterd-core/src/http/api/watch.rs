@@ -186,7 +186,7 @@ fn change(
 
 /// That somebody looks for the first time is news, too; that he has looked again is none.
 fn is_same_health(told: &PoolHealth, now: &PoolHealth) -> bool {
-    told.findings == now.findings && (told.at == 0) == (now.at == 0)
+    (&told.findings, told.more, told.at == 0) == (&now.findings, now.more, now.at == 0)
 }
 
 #[cfg(test)]
@@ -215,6 +215,8 @@ mod tests {
         assert!(all.complete && all.volumes.len() == 2 && all.nodes.is_some());
         let later = View { revision: 9, ..old.clone() };
         assert!(change(Some((&old, &well)), &later, &well).is_none());
+        let worse = PoolHealth { more: 1, ..well.clone() };
+        assert!(change(Some((&old, &well)), &later, &worse).is_some());
         let mut set = volume("a", &["/a"]);
         set.options.set("k", "v");
         let mut now = with_other(view(vec![set]));
