@@ -5,7 +5,7 @@
 use super::bricks::{PlacedBrick, WantedBricks, overridden, parse_bricks};
 use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus};
 use super::graphs::VolumeGraphs;
-use super::motion::mark_new;
+use super::motion::{blame_new, mark_new};
 use crate::model::{Brick, BrickSpec, Kind, Layout, Refusal, Status, Volume};
 use crate::ops::{Access, AwaitClients, CommandHooks, Commit, Operation, PlanContext};
 use crate::options::set_client_threads;
@@ -218,7 +218,10 @@ impl Operation for AddBrick {
             // What a client writes that does not know the new copy would be missing on it, and nobody remember.
             let _late_at_worst = cx.ask_here(AwaitClients).await;
         }
-        mark_new(cx, &after, &placed, empty, (false, self.force)).await?;
+        mark_new(cx, &after, &placed, !empty.is_empty(), self.force).await?;
+        if !empty.is_empty() {
+            blame_new(cx, &after, empty, false).await?;
+        }
         common::put_id(cx.view, &self.volume, reply);
         Ok(Some(Commit {
             note: overridden(&placed),

@@ -19,21 +19,20 @@ const MOVES_SAFELY: u32 = 30_600;
 /// Marks new bricks before they are committed: a started volume's nodes launch them as soon as they see them,
 /// and refuse what is not marked.
 ///
-/// `after`: the volume with them. `empty`: ids of those that join a set of copies. `replaced`: they take the
-/// place of others.
+/// `after`: the volume with them. `are_copies`: they join sets of copies, and [`blame_new`] has to follow.
 pub async fn mark_new(
     cx: &PlanContext<'_>,
     after: &Volume,
     placed: &[PlacedBrick],
-    empty: Vec<String>,
-    (replaced, force): (bool, bool),
+    are_copies: bool,
+    force: bool,
 ) -> Result<(), Refusal> {
     let volume_id = after.id.0;
     let marks = by_node(placed).into_iter();
     let marks = marks.map(|(node, bricks)| (node, MarkBricks { volume_id, bricks, force }));
     let marks = cx.ask_each(marks.collect()).await;
     all_done(cx.view, marks, PRE_VALIDATION)?;
-    if empty.is_empty() {
+    if !are_copies {
         return Ok(());
     }
     let dirty = by_node(placed).into_iter().map(|(node, bricks)| {
@@ -41,10 +40,12 @@ pub async fn mark_new(
     });
     let dirty = cx.ask_each(dirty.collect()).await;
     all_done(cx.view, dirty, PRE_VALIDATION)?;
-    blame_new(cx, after, empty, replaced).await
+    Ok(())
 }
 
-/// Has the copies that are whole remember that new ones lack everything; arguments as of [`mark_new`].
+/// Has the copies that are whole remember that new ones lack everything. Each call counts their marks up by one.
+///
+/// `empty`: the ids of the new ones; without any, the volume is only mounted. `replaced`: they take the place of others.
 pub async fn blame_new(
     cx: &PlanContext<'_>,
     after: &Volume,

@@ -522,6 +522,21 @@ fn a_brick_out_of_a_snapshot_is_reset_on_its_file_system_alone() {
     assert!(text.contains("is not mounted") && text.ends_with(way), "{text}");
 }
 
+/// Tools and upstream's `granular-esh/replace-brick.t` read the marks, and expect stock's count of one.
+#[test]
+fn a_new_brick_is_blamed_once_when_the_old_one_has_stopped() {
+    let op = replace("GF_REPLACE_OP_COMMIT_FORCE", "h1:/b0", "h2:/new");
+    let nodes = ScriptedNodes::new(respond);
+    commit_on(&nodes, &op, &pool(replicated(2), 2, |_| ())).unwrap();
+    let step = |(_, request)| match request {
+        NodeRequest::BlameEmpty(blame) => Some(format!("blame {:?}", blame.ids)),
+        NodeRequest::SuspendBrick(brick) => Some(format!("stop {}", brick.path)),
+        _ => None,
+    };
+    let steps: Vec<String> = nodes.asked().into_iter().filter_map(step).collect();
+    assert_eq!(steps, ["blame []", "stop /b0", r#"blame ["v-client-0"]"#]);
+}
+
 #[test]
 fn bricks_that_may_not_be_replaced() {
     let op = replace("GF_REPLACE_OP_COMMIT_FORCE", "h1:/b0", "h2:/new");

@@ -195,33 +195,24 @@ impl ReplaceBrick {
             Kind::Replicate => vec![old.id.clone()],
             Kind::Distribute | Kind::Disperse => vec![],
         };
-        mark_new(cx, &after, &[placed], empty.clone(), (true, self.force())).await?;
-        if !self.resets() && !empty.is_empty() && cx.view.alive.contains(&old.node) {
-            self.blame_anew(cx, &after, old, empty).await;
+        mark_new(cx, &after, &[placed], !empty.is_empty(), self.force()).await?;
+        if !empty.is_empty() {
+            if !self.resets() && cx.view.alive.contains(&old.node) {
+                // A node that cannot mount refuses before a brick is stopped.
+                blame_new(cx, &after, vec![], true).await?;
+                self.suspend(cx, old).await;
+            }
+            blame_new(cx, &after, empty, true).await?;
         }
         Ok(Some(Commit::next_version(after)))
     }
 
     /// While the old brick runs it answers for the new one: healing finds it whole, and forgets what the new one lacks.
-    async fn blame_anew(
-        &self,
-        cx: &PlanContext<'_>,
-        after: &Volume,
-        old: &Brick,
-        empty: Vec<String>,
-    ) {
+    async fn suspend(&self, cx: &PlanContext<'_>, old: &Brick) {
         let suspend = SuspendBrick { volume: self.volume.clone(), path: old.path.clone() };
-        let suspended = cx.ask(old.node, suspend).await.map_err(|error| error.text().to_owned());
-        let blamed = match suspended {
-            Ok(()) => blame_new(cx, after, empty, true).await.map_err(|refusal| refusal.text),
-            Err(why) => Err(why),
-        };
-        if let Err(why) = blamed {
-            tracing::warn!(
-                volume = self.volume,
-                why,
-                "the new brick was marked while the old one ran"
-            );
+        if let Err(error) = cx.ask(old.node, suspend).await {
+            let (volume, why) = (&self.volume, error.text());
+            tracing::warn!(volume, why, "the new brick is marked while the old one runs");
         }
     }
 }
