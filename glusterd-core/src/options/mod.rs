@@ -37,7 +37,7 @@ pub use ganesha::{end_export, is_exported};
 pub use get::{Values, all_of_pool, all_of_volume, one_of_pool, one_of_volume};
 pub use help::{help_text, help_xml};
 pub use map::OptionMap;
-pub use node::{Node, check_nodes};
+pub use node::{TranslatorNode, check_nodes};
 pub use opt::{Declared, Opt, Range, Reset, Rule, Scope, Value};
 pub use own::{MASTERS, OWN, is_own_key};
 pub use pattern::fits as fits_pattern;

@@ -16,7 +16,7 @@ use std::collections::HashSet;
 
 /// One translator instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Node {
+pub struct TranslatorNode {
     pub name: String,
     /// Translator type, such as `cluster/distribute`.
     pub kind: Cow<'static, str>,
@@ -26,7 +26,7 @@ pub struct Node {
     pub children: Vec<usize>,
 }
 
-impl Node {
+impl TranslatorNode {
     pub fn set(&mut self, key: impl Into<String>, value: impl Into<String>) {
         self.options.set(key, value);
     }
@@ -51,7 +51,7 @@ const SOCKET: &[(&str, Value)] = &[
 ///
 /// # Errors
 /// The text for the user: of the first bad node, its last bad option, as stock has it.
-pub fn check_nodes(map: &OptionMap, nodes: &[Node]) -> Result<(), String> {
+pub fn check_nodes(map: &OptionMap, nodes: &[TranslatorNode]) -> Result<(), String> {
     let names: HashSet<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
     let is_node = |name: &str| names.contains(name);
     for node in nodes {
@@ -84,8 +84,12 @@ mod tests {
             let pairs = options.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
             let options = OptionList::from_newest_first(pairs.collect());
             let kind = xlator.to_owned().into();
-            let node =
-                Node { kind, name: "v-node".into(), options: options.clone(), children: vec![] };
+            let node = TranslatorNode {
+                kind,
+                name: "v-node".into(),
+                options: options.clone(),
+                children: vec![],
+            };
             assert_eq!(
                 check_nodes(OptionMap::of(crate::model::Release::default()), &[node])
                     .err()

@@ -5,13 +5,13 @@
 //!
 //! Facts: `init` of the translators, as the running programs answer (v10.3).
 
-use super::node::Node;
+use super::node::TranslatorNode;
 use super::number;
 use super::rule::unless;
 use crate::model::is_volfile_word;
 
 /// Looks at one node of a graph, whose nodes are given too.
-type NodeCheck = fn(&Node, &[Node]) -> Result<(), String>;
+type NodeCheck = fn(&TranslatorNode, &[TranslatorNode]) -> Result<(), String>;
 
 const CHECKS: &[(&str, NodeCheck)] = &[
     ("cluster/replicate", read_index),
@@ -25,7 +25,7 @@ const CHECKS: &[(&str, NodeCheck)] = &[
 ///
 /// # Errors
 /// The text of the first one that would not.
-pub fn check_start(nodes: &[Node]) -> Result<(), String> {
+pub fn check_start(nodes: &[TranslatorNode]) -> Result<(), String> {
     nodes.iter().try_for_each(|node| {
         readable(node)?;
         let mut checks = CHECKS.iter().filter(|(xlator, _)| *xlator == node.kind);
@@ -34,7 +34,7 @@ pub fn check_start(nodes: &[Node]) -> Result<(), String> {
 }
 
 /// A value that is not one word makes the volfile unreadable, for whoever starts next.
-fn readable(node: &Node) -> Result<(), String> {
+fn readable(node: &TranslatorNode) -> Result<(), String> {
     match node.options.iter().find(|(_, value)| !is_volfile_word(value)) {
         Some((key, value)) => {
             Err(format!("option {key}: volume files cannot hold the value '{value}'"))
@@ -43,11 +43,11 @@ fn readable(node: &Node) -> Result<(), String> {
     }
 }
 
-fn size(node: &Node, option: &str, default: u64) -> u64 {
+fn size(node: &TranslatorNode, option: &str, default: u64) -> u64 {
     node.options.value(option).and_then(number::size).unwrap_or(default)
 }
 
-fn read_index(node: &Node, _: &[Node]) -> Result<(), String> {
+fn read_index(node: &TranslatorNode, _: &[TranslatorNode]) -> Result<(), String> {
     let index = node.options.value("read-subvolume-index").and_then(number::integer);
     match index {
         Some(index) if index >= node.children.len() as i64 => {
@@ -58,7 +58,7 @@ fn read_index(node: &Node, _: &[Node]) -> Result<(), String> {
 }
 
 /// `PATTERN:SUBVOLUME,SUBVOLUME;PATTERN:…`
-fn switch_pattern(node: &Node, nodes: &[Node]) -> Result<(), String> {
+fn switch_pattern(node: &TranslatorNode, nodes: &[TranslatorNode]) -> Result<(), String> {
     let Some(value) = node.options.value("pattern.switch.case") else { return Ok(()) };
     let is_child = |name: &str| node.children.iter().any(|at| nodes[*at].name == name);
     let fits = |case: &str| {
@@ -70,14 +70,14 @@ fn switch_pattern(node: &Node, nodes: &[Node]) -> Result<(), String> {
     })
 }
 
-fn file_sizes(node: &Node, _: &[Node]) -> Result<(), String> {
+fn file_sizes(node: &TranslatorNode, _: &[TranslatorNode]) -> Result<(), String> {
     let (min, max) = (size(node, "min-file-size", 0), size(node, "max-file-size", 0));
     unless(max == 0 || min <= max, || {
         format!("minimum size ({min}) of a file is greater than the maximum size ({max})")
     })
 }
 
-fn cache_timeout(node: &Node, _: &[Node]) -> Result<(), String> {
+fn cache_timeout(node: &TranslatorNode, _: &[TranslatorNode]) -> Result<(), String> {
     let timeout = node.options.value("cache-timeout").and_then(number::integer);
     let seconds = timeout.unwrap_or(0);
     unless(seconds >= 0, || {
@@ -85,7 +85,7 @@ fn cache_timeout(node: &Node, _: &[Node]) -> Result<(), String> {
     })
 }
 
-fn aggregate_size(node: &Node, _: &[Node]) -> Result<(), String> {
+fn aggregate_size(node: &TranslatorNode, _: &[TranslatorNode]) -> Result<(), String> {
     let aggregate = size(node, "aggregate-size", 128 << 10);
     let window = size(node, "cache-size", 1 << 20);
     unless(aggregate <= window, || {
@@ -100,7 +100,7 @@ mod tests {
 
     fn check(xlator: &str, options: &[(&str, &str)], want: &str) {
         let none = OptionList::default();
-        let child = |name: &str| Node {
+        let child = |name: &str| TranslatorNode {
             kind: "protocol/client".into(),
             name: name.into(),
             options: none.clone(),
@@ -109,8 +109,12 @@ mod tests {
         let pairs = options.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
         let options = OptionList::from_newest_first(pairs.collect());
         let kind = xlator.to_owned().into();
-        let top =
-            Node { kind, name: "v-top".into(), options: options.clone(), children: vec![0, 1] };
+        let top = TranslatorNode {
+            kind,
+            name: "v-top".into(),
+            options: options.clone(),
+            children: vec![0, 1],
+        };
         let answer = check_start(&[child("v-client-0"), child("v-client-1"), top]);
         assert_eq!(answer.err().unwrap_or_default(), want, "{options:?}");
     }

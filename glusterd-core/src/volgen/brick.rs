@@ -12,7 +12,7 @@ use super::engine::{Build, plain, server_specials, set_login, set_ssl};
 use super::graph::Graph;
 use super::spec::SHARED_STORAGE;
 use crate::model::{Brick, Kind};
-use crate::options::Node;
+use crate::options::TranslatorNode;
 
 /// One brick's graph under construction.
 struct Ctx<'a> {
@@ -30,7 +30,7 @@ struct Layer {
     /// First major release that has it.
     since: u32,
     /// The builder's own options; the table's are written over them later.
-    sets: fn(&mut Node, &Ctx<'_>) -> Result<(), VolgenError>,
+    sets: fn(&mut TranslatorNode, &Ctx<'_>) -> Result<(), VolgenError>,
 }
 
 enum When {
@@ -151,12 +151,12 @@ fn loaded(layer: &Layer, ctx: &Ctx<'_>) -> Result<bool, VolgenError> {
     }
 }
 
-fn fixed(node: &mut Node, pairs: &[(&str, &str)]) -> Result<(), VolgenError> {
+fn fixed(node: &mut TranslatorNode, pairs: &[(&str, &str)]) -> Result<(), VolgenError> {
     pairs.iter().for_each(|(key, value)| node.set(*key, *value));
     Ok(())
 }
 
-fn server(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
+fn server(node: &mut TranslatorNode, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     let (volume, path) = (ctx.build.volume, &ctx.brick.path);
     node.set("transport-type", volume.transport.text());
     // Several daemons on one machine keep apart by address, so their bricks must too.
@@ -177,7 +177,7 @@ fn server(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     Ok(())
 }
 
-fn io_stats(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
+fn io_stats(node: &mut TranslatorNode, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     node.set("unique-id", &*ctx.brick.path);
     if ctx.build.facts.op_version >= 70_100 {
         node.set("volume-id", ctx.build.volume.id.to_string());
@@ -185,7 +185,7 @@ fn io_stats(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     Ok(())
 }
 
-fn quota(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
+fn quota(node: &mut TranslatorNode, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     // The name, not the id: quotad answers by name.
     node.set("volume-uuid", ctx.build.volume.name.as_str());
     if let Some(value) = ctx.build.stored("features.quota") {
@@ -194,7 +194,7 @@ fn quota(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     Ok(())
 }
 
-fn index(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
+fn index(node: &mut TranslatorNode, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     node.set("index-base", format!("{}/.glusterfs/indices", ctx.brick.path));
     match ctx.build.volume.layout.kind {
         Kind::Disperse => node.set("xattrop64-watchlist", "trusted.ec.dirty"),
@@ -208,7 +208,7 @@ fn index(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     Ok(())
 }
 
-fn marker(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
+fn marker(node: &mut TranslatorNode, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     let volume = ctx.build.volume;
     node.set("volume-uuid", volume.id.to_string());
     let workdir = ctx.build.facts.workdir.display();
@@ -221,7 +221,7 @@ fn marker(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     Ok(())
 }
 
-fn read_only(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
+fn read_only(node: &mut TranslatorNode, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     let on = |key| ctx.build.options.is_on(key);
     if on("features.read-only") && (on("features.worm") || on("features.worm-file-level")) {
         return Err(VolgenError::new("read-only and worm cannot be set together"));
@@ -230,7 +230,7 @@ fn read_only(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
 }
 
 /// It keeps no account of a volume that several subvolumes share.
-fn simple_quota(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
+fn simple_quota(node: &mut TranslatorNode, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     let volume = ctx.build.volume;
     match volume.layout.subvolumes(volume.bricks.len()) {
         1 => fixed(node, &[("no-distribute", "true")]),
@@ -238,7 +238,7 @@ fn simple_quota(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     }
 }
 
-fn bitrot_stub(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
+fn bitrot_stub(node: &mut TranslatorNode, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     node.set("export", &*ctx.brick.path);
     if let Some(value) = ctx.build.stored("features.bitrot") {
         node.set("bitrot", value);
@@ -246,7 +246,7 @@ fn bitrot_stub(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     Ok(())
 }
 
-fn changelog(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
+fn changelog(node: &mut TranslatorNode, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     let path = &ctx.brick.path;
     node.set("changelog-brick", &**path);
     node.set("changelog-dir", format!("{path}/.glusterfs/changelogs"));
@@ -255,14 +255,14 @@ fn changelog(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     Ok(())
 }
 
-fn trash(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
+fn trash(node: &mut TranslatorNode, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     node.set("trash-dir", ".trashcan");
     node.set("brick-path", &*ctx.brick.path);
     node.set("trash-internal-op", "off");
     Ok(())
 }
 
-fn posix(node: &mut Node, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
+fn posix(node: &mut TranslatorNode, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
     let build = ctx.build;
     node.set("directory", &*ctx.brick.path);
     node.set("volume-id", build.volume.id.to_string());

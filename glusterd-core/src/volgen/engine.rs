@@ -10,7 +10,7 @@ use super::graph::Graph;
 use super::spec::Wire;
 use super::{Facts, VolgenError};
 use crate::model::{Credentials, OptionList, Volume, boolean};
-use crate::options::{Node, Opt, OptionMap};
+use crate::options::{Opt, OptionMap, TranslatorNode};
 
 /// One graph under construction: the volume as stored, and the options that hold in this graph.
 pub(super) struct Build<'a> {
@@ -119,7 +119,7 @@ fn strangers(graph: &Graph, child: &str) -> Vec<usize> {
 }
 
 /// `VOL-ta-N`; a volume that has `-ta-` in its own name is not meant.
-fn is_thin_arbiter(node: &Node, build: &Build<'_>) -> bool {
+fn is_thin_arbiter(node: &TranslatorNode, build: &Build<'_>) -> bool {
     node.name.strip_prefix(build.volume.name.as_str()).is_some_and(|rest| rest.starts_with("-ta-"))
 }
 
@@ -177,7 +177,7 @@ const SSL: &[(&str, &str)] = &[
     ("ssl.ec-curve", "ssl-ec-curve"),
 ];
 
-pub(super) fn set_ssl(node: &mut Node, build: &Build<'_>) {
+pub(super) fn set_ssl(node: &mut TranslatorNode, build: &Build<'_>) {
     for (key, option) in SSL {
         if let Some(value) = build.options.value(key) {
             node.set(format!("transport.socket.{option}"), value);
@@ -186,7 +186,7 @@ pub(super) fn set_ssl(node: &mut Node, build: &Build<'_>) {
 }
 
 /// Lets clients with the volume's credentials attach to a server under the name `path`.
-pub(super) fn set_login(server: &mut Node, volume: &Volume, path: &str) {
+pub(super) fn set_login(server: &mut TranslatorNode, volume: &Volume, path: &str) {
     let Credentials { username, password } = &volume.credentials;
     server.set(format!("auth.login.{path}.allow"), username);
     server.set(format!("auth.login.{username}.password"), password);

@@ -7,18 +7,18 @@
 //! order: newest key first, a changed value keeps its place) (v10.3).
 
 use crate::model::OptionList;
-use crate::options::Node;
+use crate::options::TranslatorNode;
 use std::borrow::Cow;
 use std::fmt::Write;
 
 /// The last node is the top.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Graph {
-    nodes: Vec<Node>,
+    nodes: Vec<TranslatorNode>,
 }
 
 impl Graph {
-    pub fn nodes(&self) -> &[Node] {
+    pub fn nodes(&self) -> &[TranslatorNode] {
         &self.nodes
     }
 
@@ -33,26 +33,35 @@ impl Graph {
         name: String,
         children: Vec<usize>,
     ) -> usize {
-        self.nodes.push(Node { name, kind: kind.into(), options: OptionList::default(), children });
+        self.nodes.push(TranslatorNode {
+            name,
+            kind: kind.into(),
+            options: OptionList::default(),
+            children,
+        });
         self.nodes.len() - 1
     }
 
     /// Adds a node above the present top (alone, if the graph is empty).
-    pub(super) fn stack(&mut self, kind: impl Into<Cow<'static, str>>, name: String) -> &mut Node {
+    pub(super) fn stack(
+        &mut self,
+        kind: impl Into<Cow<'static, str>>,
+        name: String,
+    ) -> &mut TranslatorNode {
         let below = self.nodes.len().checked_sub(1);
         let at = self.add_over(kind, name, below.into_iter().collect());
         &mut self.nodes[at]
     }
 
-    pub(super) fn node(&mut self, at: usize) -> &mut Node {
+    pub(super) fn node(&mut self, at: usize) -> &mut TranslatorNode {
         &mut self.nodes[at]
     }
 
-    pub(super) fn nodes_mut(&mut self) -> &mut [Node] {
+    pub(super) fn nodes_mut(&mut self) -> &mut [TranslatorNode] {
         &mut self.nodes
     }
 
-    pub(super) fn top(&mut self) -> &mut Node {
+    pub(super) fn top(&mut self) -> &mut TranslatorNode {
         self.nodes.last_mut().expect("a builder adds its top before it uses it")
     }
 

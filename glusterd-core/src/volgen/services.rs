@@ -11,7 +11,7 @@ use super::graph::Graph;
 use super::spec::ServiceVolfile;
 use super::{Facts, VolgenError};
 use crate::model::{Kind, Volume};
-use crate::options::Node;
+use crate::options::TranslatorNode;
 
 pub(super) fn rebalance(build: &Build<'_>) -> Result<Graph, VolgenError> {
     let mut graph = Graph::default();
@@ -152,7 +152,7 @@ pub(super) fn bit_rot(
     Ok(graph)
 }
 
-fn set_bitd(node: &mut Node, build: &Build<'_>, bricks: usize) {
+fn set_bitd(node: &mut TranslatorNode, build: &Build<'_>, bricks: usize) {
     node.set("brick-count", bricks.to_string());
     for (opt, value) in build.rows() {
         if !opt.special && matches!(opt.option, "expiry-time" | "signer-threads") {
@@ -161,7 +161,7 @@ fn set_bitd(node: &mut Node, build: &Build<'_>, bricks: usize) {
     }
 }
 
-fn set_scrub(node: &mut Node, build: &Build<'_>) {
+fn set_scrub(node: &mut TranslatorNode, build: &Build<'_>) {
     node.set("scrubber", "true");
     for (opt, value) in build.rows().filter(|(opt, _)| !opt.special) {
         match opt.option {

@@ -3,7 +3,7 @@
 
 use crate::sample::{LAYOUTS, facts, legal, map, some_specs, volume};
 use glusterd_core::model::Volume;
-use glusterd_core::options::{Node, Opt};
+use glusterd_core::options::{Opt, TranslatorNode};
 use glusterd_core::volgen::{Graph, Spec, graph};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 fn difference(before: &Graph, after: &Graph) -> BTreeSet<String> {
     let by_name = |graph: &Graph| -> BTreeMap<String, (String, BTreeMap<String, String>)> {
         let nodes = graph.nodes().iter();
-        let entry = |node: &Node| {
+        let entry = |node: &TranslatorNode| {
             let pairs = node.options.iter().map(|(k, v)| (k.to_owned(), v.to_owned())).collect();
             (format!("{} {}", node.kind, node.name), (node.kind.to_string(), pairs))
         };
