@@ -138,7 +138,7 @@ impl ZkCore {
 }
 
 /// A node's content and state.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ZkNode {
     pub data: Vec<u8>,
     pub stat: Stat,

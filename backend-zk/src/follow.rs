@@ -7,13 +7,16 @@
 //! 2. E = keys named by events up to the answer. If E is within D the answer is a cut: events of a
 //!    transaction are queued before any answer that shows it, a multi-read is answered between two
 //!    commits, so keys outside D and E were unchanged when the answer was formed. D := E, because
-//!    E may be younger than the answer. Otherwise D := D + E and again.
+//!    E may be younger than the answer. Otherwise D := D + E and again;
+//! 3. while somebody creates keys without a pause, E is never within D. But the next reading tells
+//!    by their zxids what the keys of E outside D were at the former one, which makes that a cut.
 //!
 //! A reconnect ends the watch for good: ZooKeeper loses what happens meanwhile (ZOOKEEPER-4698)
 //! and the client crate does not renew persistent watches. So it is set anew, before reading.
 
 use crate::conn::Conn;
 use crate::core::{ZkCore, ZkNode};
+use crate::revisions;
 use coord_api::{
     Change, Entry, Error, ErrorKind, Hub, Key, LostReason, Result, Revision, Space, SpaceWatch,
     Ticket,
@@ -94,8 +97,40 @@ struct ZkFollower {
     watcher: PersistentWatcher,
     /// Keys named by events and not read since.
     dirty: BTreeSet<Key>,
+    /// Keys whose deletion an event has told since the present cut was begun.
+    deleted: BTreeSet<Key>,
     /// The connection was lost: nothing more may be concluded.
     lost: bool,
+}
+
+/// Keys with their nodes, `None` for those that do not exist.
+type KeyStates = BTreeMap<Key, Option<ZkNode>>;
+
+/// A reading during which events named keys that it lacks.
+struct PartialCut {
+    states: KeyStates,
+    revision: Revision,
+    /// All keys that those events named.
+    named: BTreeSet<Key>,
+}
+
+impl PartialCut {
+    /// The whole cut, if a `later` reading tells the state of each key that it lacks.
+    fn completed(mut self, later: &KeyStates, deleted: &BTreeSet<Key>) -> Option<PartialCut> {
+        for key in &self.named {
+            if self.states.contains_key(key) {
+                continue;
+            }
+            let node = later.get(key)?.as_ref().filter(|_| !deleted.contains(key))?;
+            if revisions::revision(node.stat.mzxid) <= self.revision {
+                self.states.insert(key.clone(), Some(node.clone()));
+            } else if revisions::revision(node.stat.czxid) <= self.revision {
+                // It existed, and what it held then is overwritten.
+                return None;
+            }
+        }
+        Some(self)
+    }
 }
 
 impl ZkFollower {
@@ -108,7 +143,8 @@ impl ZkFollower {
         let path = core.client.layout.space(space);
         let setting = async { conn.client.watch(&path, AddWatchMode::PersistentRecursive).await };
         let watcher = Conn::read(deadline, ErrorKind::UnknownSpace, setting).await?;
-        Ok(ZkFollower { conn, watcher, dirty: BTreeSet::new(), lost: false })
+        let (dirty, deleted) = Default::default();
+        Ok(ZkFollower { conn, watcher, dirty, deleted, lost: false })
     }
 
     /// Everything as of one state: read in parts, then what changed meanwhile until nothing does.
@@ -225,8 +261,10 @@ impl ZkFollower {
         space: &Space,
         deadline: Instant,
         all: impl Fn() -> Vec<Key>,
-    ) -> Result<(Vec<(Key, Option<ZkNode>)>, Revision)> {
+    ) -> Result<(KeyStates, Revision)> {
         let mut wanted = std::mem::take(&mut self.dirty);
+        let mut former: Option<PartialCut> = None;
+        self.deleted.clear();
         for round in 1..=ROUNDS_MAX {
             let keys: Vec<Key> = wanted.iter().cloned().collect();
             let (nodes, revision) =
@@ -235,9 +273,15 @@ impl ZkFollower {
             if self.lost {
                 return Err(ErrorKind::Unavailable.into());
             }
+            let states: KeyStates = keys.into_iter().zip(nodes).collect();
             if self.dirty.is_subset(&wanted) {
-                return Ok((keys.into_iter().zip(nodes).collect(), revision));
+                return Ok((states, revision));
             }
+            if let Some(mut cut) = former.and_then(|cut| cut.completed(&states, &self.deleted)) {
+                self.dirty.append(&mut cut.named);
+                return Ok((cut.states, cut.revision));
+            }
+            former = Some(PartialCut { states, revision, named: self.dirty.clone() });
             wanted.append(&mut self.dirty);
             if round == ROUNDS {
                 wanted.extend(all());
@@ -261,7 +305,11 @@ impl ZkFollower {
             self.lost = true;
             return;
         }
-        self.dirty.extend(core.client.layout.parse(space, &event.path));
+        let key = core.client.layout.parse(space, &event.path);
+        if event.event_type == EventType::NodeDeleted {
+            self.deleted.extend(key.clone());
+        }
+        self.dirty.extend(key);
     }
 }
 

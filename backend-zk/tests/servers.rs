@@ -158,3 +158,40 @@ async fn an_idle_watch_lives_on() {
     put(&*c, "k", "v").await;
     assert!(matches!(next(&mut watch).await, WatchEvent::Changes { .. }));
 }
+
+/// Each event is one state, which the revisions of the writes tell.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watch_keeps_up_with_writers_of_new_keys() {
+    let cluster = Cluster::zookeeper(1, &ZooKeeperOpts::default()).unwrap();
+    let url = format!("zk://{}", cluster.hosts());
+    let (writer, watcher) = (open(&url).await, open(&url).await);
+    writer.ensure_space(&space(), SpaceKind::Persistent).await.unwrap();
+    let mut watch = watcher.watch(Prefix::all(&space()), WatchOpts::default());
+    while !matches!(next(&mut watch).await, WatchEvent::Synced { .. }) {}
+    let (stop, stopped) = tokio::sync::watch::channel(false);
+    let writers = [0, 1, 2, 3].map(|n| {
+        let (writer, stopped) = (writer.clone(), stopped.clone());
+        tokio::spawn(async move {
+            let mut written = Vec::new();
+            while !*stopped.borrow() {
+                written.push(put(&*writer, &format!("k{n}-{}", written.len()), "v").await);
+            }
+            written
+        })
+    });
+    let (mut keys, mut states) = (0, Vec::new());
+    while states.len() < 30 {
+        match next(&mut watch).await {
+            WatchEvent::Changes { revision, changes } => {
+                keys += changes.len();
+                states.push((revision, keys));
+            }
+            other => panic!("{other:?} after {states:?}"),
+        }
+    }
+    stop.send_replace(true);
+    let written = futures_util::future::try_join_all(writers).await.unwrap().concat();
+    for (revision, keys) in states {
+        assert_eq!(written.iter().filter(|at| **at <= revision).count(), keys, "at {revision:?}");
+    }
+}

@@ -311,11 +311,16 @@ cases! { watch;
         let opts = WatchOpts { buffer: Some(2), ..WatchOpts::default() };
         let mut fold = Fold::with(&client, Prefix::all(&space), opts, cx.timing.short);
         fold.synced().await;
+        // The stream has been told when another one on the same handle has.
+        let mut other = Fold::new(&client, Prefix::all(&space), cx.timing.short);
         for i in 0..100 {
             put(&client, &key(&space, &format!("k{i}")), "v").await?;
+            // Two events fill the buffer, however many writes a backend tells in one.
+            if i < 2 {
+                other.settle(&client).await?;
+            }
         }
-        // The stream has been told when another one on the same handle has.
-        Fold::new(&client, Prefix::all(&space), cx.timing.short).settle(&client).await?;
+        other.settle(&client).await?;
         put(&client, &key(&space, "k0"), "w").await?;
         fold.settle(&client).await?;
         assert!(fold.log.contains(&"lost(Overflow)".into()), "{:?}", fold.log);
