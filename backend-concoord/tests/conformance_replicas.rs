@@ -8,12 +8,11 @@ mod service;
 
 use async_trait::async_trait;
 use backend_concoord::Concoord;
-use conformance::{Fault, Hooks, ProxyHarness, Tcp, Timing, network};
+use conformance::{Fault, Hooks, OpenNamespaces, ProxyHarness, Tcp, Timing, network};
 use coord_api::{Backend, Coordinator, ErrorKind, OpenOpts, Result};
-use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command, ExitCode, Stdio};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 const PORTS: [u16; 3] = [14000, 14001, 14002];
@@ -36,8 +35,7 @@ fn main() -> ExitCode {
 struct Replicas {
     program: String,
     running: Mutex<Vec<Replica>>,
-    /// The namespaces of handles that are open.
-    open: Mutex<Vec<(String, Weak<dyn Coordinator>)>>,
+    open: OpenNamespaces,
 }
 
 /// Ends when it is dropped.
@@ -102,9 +100,7 @@ impl Tcp for Replicas {
             connect_timeout: READY,
         };
         let opened = Concoord.open(&url(servers, ns), opts).await?;
-        let mut open = self.open.lock().unwrap();
-        open.retain(|(_, handle)| handle.strong_count() > 0);
-        open.push((ns.to_owned(), Arc::downgrade(&opened)));
+        self.open.note(ns, &opened);
         Ok(opened)
     }
 
@@ -122,9 +118,7 @@ impl Tcp for Replicas {
         match fault {
             Fault::WipeCluster => tokio::task::block_in_place(|| self.start_anew()),
             Fault::SessionExpiry(session) => {
-                let spaces: BTreeSet<String> =
-                    self.open.lock().unwrap().iter().map(|(ns, _)| ns.clone()).collect();
-                for ns in spaces {
+                for ns in self.open.names() {
                     service::END_SESSION(url(&self.servers(), &ns), *session).await?;
                 }
             }

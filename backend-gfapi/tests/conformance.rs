@@ -6,14 +6,13 @@ use async_trait::async_trait;
 use backend_gfapi::{BrickNode, Gfapi, end_session};
 use conformance::network::{self, Network};
 use conformance::servers::set_paused;
-use conformance::{Fault, Hooks, ProxyHarness, Tcp, Timing};
+use conformance::{Fault, Hooks, OpenNamespaces, ProxyHarness, Tcp, Timing};
 use coord_api::{Backend, Coordinator, Error, ErrorKind, OpenOpts, Result};
 use machines::OnMachines;
-use std::collections::BTreeSet;
 use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, ExitCode, Stdio};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 const BRICKS: usize = 3;
@@ -40,8 +39,7 @@ struct Machine {
 struct Bricks {
     machines: Arc<Mutex<Vec<Machine>>>,
     network: Option<Arc<Network>>,
-    /// The namespaces of handles that are open.
-    open: Mutex<Vec<(String, Weak<dyn Coordinator>)>>,
+    open: OpenNamespaces,
     _dir: tempfile::TempDir,
 }
 
@@ -94,7 +92,7 @@ impl Bricks {
             Machine { node: BrickNode { folder, hosts: hosts.clone(), at }, running: vec![] }
         };
         let machines = Arc::new(Mutex::new((0..BRICKS).map(machine).collect()));
-        Bricks { machines, network, open: Mutex::default(), _dir: dir }
+        Bricks { machines, network, open: OpenNamespaces::default(), _dir: dir }
     }
 
     fn start(network: Arc<Network>) -> io::Result<Bricks> {
@@ -149,9 +147,7 @@ impl Tcp for Bricks {
             connect_timeout: READY,
         };
         let opened = Gfapi.open(&url(servers, ns), opts).await?;
-        let mut open = self.open.lock().unwrap();
-        open.retain(|(_, handle)| handle.strong_count() > 0);
-        open.push((ns.to_owned(), Arc::downgrade(&opened)));
+        self.open.note(ns, &opened);
         Ok(opened)
     }
 
@@ -212,9 +208,7 @@ impl Tcp for Bricks {
                 .await
             }
             Fault::SessionExpiry(session) => {
-                let spaces: BTreeSet<String> =
-                    self.open.lock().unwrap().iter().map(|(ns, _)| ns.clone()).collect();
-                for ns in spaces {
+                for ns in self.open.names() {
                     end_session(&url(&self.servers(), &ns), *session).await?;
                 }
                 Ok(())

@@ -5,16 +5,16 @@
 
 use crate::UrlHarness;
 use crate::harness::{Fault, Hooks, Timing};
+use crate::open_namespaces::OpenNamespaces;
 use crate::proxy::{ProxyHarness, Tcp};
 use async_trait::async_trait;
 use coord_api::{Backend, Coordinator, Error, ErrorKind, OpenOpts, Result, SessionId};
 use futures_util::future::BoxFuture;
-use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::process::ExitCode;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
@@ -115,8 +115,7 @@ pub struct FakeService<B> {
     protocol: Arc<dyn FakeProtocol>,
     faults: watch::Sender<FakeFaults>,
     addresses: Vec<SocketAddr>,
-    /// The namespaces of handles that are open.
-    open: Mutex<Vec<(String, Weak<dyn Coordinator>)>>,
+    open: OpenNamespaces,
     /// Taken when dropped.
     runtime: Option<Runtime>,
 }
@@ -152,7 +151,7 @@ impl<B: Backend> FakeService<B> {
             let server = FakeServer { at, faults: faults.subscribe() };
             runtime.spawn(listen(listener, protocol.clone(), server));
         }
-        let (open, runtime) = (Mutex::default(), Some(runtime));
+        let (open, runtime) = (OpenNamespaces::default(), Some(runtime));
         Ok(FakeService {
             name,
             backend,
@@ -266,9 +265,7 @@ impl<B: Backend> Tcp for FakeService<B> {
             ..OpenOpts::default()
         };
         let opened = self.backend.open(&self.url(servers, ns), opts).await?;
-        let mut open = self.open.lock();
-        open.retain(|(_, handle)| handle.strong_count() > 0);
-        open.push((ns.to_owned(), Arc::downgrade(&opened)));
+        self.open.note(ns, &opened);
         Ok(opened)
     }
 
@@ -306,9 +303,7 @@ impl<B: Backend> Tcp for FakeService<B> {
             Fault::PartitionServers(sets) => self.change(|faults| faults.sets.clone_from(sets)),
             Fault::WipeCluster => self.protocol.wipe(),
             Fault::SessionExpiry(session) => {
-                let spaces: BTreeSet<String> =
-                    self.open.lock().iter().map(|(ns, _)| ns.clone()).collect();
-                for ns in spaces {
+                for ns in self.open.names() {
                     (self.end_session)(self.url(&self.addresses, &ns), *session).await?;
                 }
             }

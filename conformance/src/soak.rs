@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
-/// Histories whose faults only their own clients feel run side by side.
+/// Histories whose faults only their own clients feel run side by side: so many, unless `--test-threads` says otherwise.
 const SIDE_BY_SIDE: usize = 6;
 
 /// `CONFORMANCE_HISTORIES`: how many are wanted instead of the suite.
@@ -17,13 +17,14 @@ pub(crate) fn wanted() -> Option<usize> {
 
 /// Runs `count` histories, shared out among the families that this harness has the faults for, and
 /// prints a line of figures.
-pub(crate) fn histories(runner: &Runner, count: usize) -> ExitCode {
+pub(crate) fn histories(runner: &Runner, count: usize, threads: Option<usize>) -> ExitCode {
     let begun = Instant::now();
     let mut failed = 0;
     let plan = shares(runner, count);
     for (case, share) in &plan {
         println!("{}: {share} histories", case.name);
-        failed += family(runner, case, *share);
+        let side_by_side = if is_slow(case) { 1 } else { threads.unwrap_or(SIDE_BY_SIDE) };
+        failed += family(runner, case, *share, side_by_side);
     }
     let (name, planned) =
         (runner.harness_name(), plan.iter().map(|(_, share)| share).sum::<usize>());
@@ -52,10 +53,10 @@ fn is_slow(case: &Case) -> bool {
 }
 
 /// How many of the family's histories failed.
-fn family(runner: &Runner, case: &'static Case, count: usize) -> usize {
+fn family(runner: &Runner, case: &'static Case, count: usize, side_by_side: usize) -> usize {
     let (next, failed) = (AtomicUsize::new(0), AtomicUsize::new(0));
     std::thread::scope(|scope| {
-        for _ in 0..if is_slow(case) { 1 } else { SIDE_BY_SIDE } {
+        for _ in 0..side_by_side {
             scope.spawn(|| {
                 loop {
                     let n = next.fetch_add(1, Ordering::Relaxed);

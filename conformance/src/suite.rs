@@ -17,11 +17,11 @@ const SIDE_BY_SIDE: usize = 8;
 pub fn main(harness: impl Harness) -> ExitCode {
     log_to_stderr();
     let mut args = Arguments::from_args();
-    args.test_threads.get_or_insert(SIDE_BY_SIDE);
     let runner = Runner::new(Arc::new(harness), seed());
     if let Some(count) = crate::soak::wanted().filter(|_| !args.list) {
-        return crate::soak::histories(&runner, count);
+        return crate::soak::histories(&runner, count, args.test_threads);
     }
+    args.test_threads.get_or_insert(SIDE_BY_SIDE);
     let mut trials: Vec<Trial> = crate::registry().map(|case| trial(&runner, case)).collect();
     let probe = runner.clone();
     trials.push(Trial::test("suite::undeclared_hooks_are_refused", move || {
