@@ -105,7 +105,7 @@ pub async fn write(
         former_parts: last.as_ref().map(|last| last.parts.clone()),
     };
     match create(&core, &checkpoint, pieces).await {
-        Ok(Creation::Exists) => remove_parts(&core, &parts).await,
+        Ok(Creation::Exists) => remove_parts_if_unused(&core, &parts).await,
         Err(error) => {
             // Without a checkpoint nobody reads the parts. One that stays is in nobody's way.
             if !error.is_unknown() {
@@ -139,12 +139,22 @@ async fn create(core: &LogCore, checkpoint: &Checkpoint, pieces: Vec<Bytes>) -> 
 /// Newest first: while the oldest one of a range is there, its removal is not finished.
 async fn remove_records(core: &LogCore, last: &Checkpoint, now: &Checkpoint) -> Result<()> {
     let is_unfinished = last.removed_from < last.kept_from
-        && core.read(&core.names.record(last.removed_from)).await?.is_some();
+        && core.exists(&core.names.record(last.removed_from)).await?;
     let from = if is_unfinished { last.removed_from } else { now.removed_from };
     for number in (from..now.kept_from).rev() {
         core.driver.remove(&core.names.record(number)).await?;
     }
     Ok(())
+}
+
+/// Of two checkpoints that were created at once, the service may still keep ours.
+async fn remove_parts_if_unused(core: &LogCore, parts: &CheckpointParts) -> Result<()> {
+    let name = core.names.checkpoint(parts.checkpoint);
+    let Some(content) = core.read(&name).await? else { return Ok(()) };
+    if decode::<Checkpoint>(&content, &name)?.parts.attempt == parts.attempt {
+        return Ok(());
+    }
+    remove_parts(core, parts).await
 }
 
 async fn remove_parts(core: &LogCore, parts: &CheckpointParts) -> Result<()> {

@@ -56,9 +56,23 @@ pub struct BeatCount {
 }
 
 impl LogCore {
-    /// As [`LogDriver::read`], with an end.
+    /// As [`LogDriver::read`], with an end, for items that have a content. A service that is healing may show one without.
     pub async fn read(&self, name: &str) -> Result<Option<Bytes>> {
-        match tokio::time::timeout(self.detect, self.driver.read(name)).await {
+        match self.in_time(self.driver.read(name)).await? {
+            Some(content) if content.is_empty() => {
+                Err(Error::none(ErrorKind::Unavailable).because(format_args!("{name} is empty")))
+            }
+            content => Ok(content),
+        }
+    }
+
+    /// As [`LogDriver::exists`], with an end.
+    pub async fn exists(&self, name: &str) -> Result<bool> {
+        self.in_time(self.driver.exists(name)).await
+    }
+
+    async fn in_time<T>(&self, reading: impl Future<Output = Result<T>>) -> Result<T> {
+        match tokio::time::timeout(self.detect, reading).await {
             Ok(read) => read,
             Err(_) => Err(Error::none(ErrorKind::Timeout).because("the service is silent")),
         }
@@ -71,7 +85,7 @@ impl LogCore {
             if let Ok(created) = tokio::time::timeout(self.detect, &mut creating).await {
                 return created;
             }
-            if let Err(error) = self.read(&self.cluster_mark).await {
+            if let Err(error) = self.exists(&self.cluster_mark).await {
                 return Err(Error::unknown(error.kind).because("the service is silent"));
             }
         }

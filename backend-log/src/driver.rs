@@ -23,12 +23,20 @@ pub trait LogDriver: fmt::Debug + Send + Sync + 'static {
     /// `Unauthenticated` and the like say what it is.
     async fn create(&self, name: &str, content: Bytes) -> Result<Creation>;
 
-    /// The item's content, if there is one. Every item whose creation was completed before the call is found. `None` may
-    /// be wrong while most of the service is cut off, if nothing at all is found then.
+    /// The item's content, if there is one. Every item whose creation was completed before the call is found: a service
+    /// that cannot tell gives an error.
     ///
     /// # Errors
     /// As [`LogDriver::create`], without effect.
     async fn read(&self, name: &str) -> Result<Option<Bytes>>;
+
+    /// Whether [`LogDriver::read`] finds an item; for a service that can tell that faster.
+    ///
+    /// # Errors
+    /// As [`LogDriver::read`].
+    async fn exists(&self, name: &str) -> Result<bool> {
+        Ok(self.read(name).await?.is_some())
+    }
 
     /// Removes an item that nobody needs any more. It does no harm if it stays, or comes back.
     ///
@@ -49,7 +57,7 @@ pub trait LogDriver: fmt::Debug + Send + Sync + 'static {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Creation {
     Done,
-    /// There is one of this name.
+    /// There is one of this name. Only reading it tells whose: of two that are created at once, this one may be kept.
     Exists,
 }
 

@@ -3,13 +3,14 @@
 use crate::checkpoint;
 use crate::core::{LogConnection, LogCore};
 use crate::driver::Creation;
+use crate::fairness::WriteStreak;
 use crate::items::{Checkpoint, CommandRecord, decode, encode};
 use coord_api::{Effect, Error, ErrorKind, Result, Retry};
 use replicated_state::applied::AppliedChanges;
 use replicated_state::command::{CommandReply, StoreCommand};
 use replicated_state::store_state::StoreState;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
 /// Everybody looks at the log at least so often: an announcement may be lost.
@@ -25,6 +26,13 @@ fn ends_log(error: &Error) -> bool {
     matches!(error.kind, ClusterReplaced | Corrupt | Incompatible)
 }
 
+/// What tells a record from any other of its number: its writer, and the writer's numbers of its commands.
+type RecordIdentity = (u64, Vec<u64>);
+
+fn identity(record: &CommandRecord) -> RecordIdentity {
+    (record.writer, record.commands.iter().map(|(number, _)| *number).collect())
+}
+
 /// How far a handle has come in the log.
 #[derive(Debug)]
 pub struct LogFollower {
@@ -33,8 +41,11 @@ pub struct LogFollower {
     next: u64,
     /// The number of the newest checkpoint known, 0 for none, and what it says.
     newest: (u64, Option<Checkpoint>),
+    /// The record before `next`, unless the handle has just begun at a checkpoint.
+    last: Option<RecordIdentity>,
     /// A record of ours may have been written at `next`.
     in_doubt: bool,
+    streak: WriteStreak,
     checkpointing: Option<JoinHandle<()>>,
 }
 
@@ -44,9 +55,9 @@ impl LogFollower {
     /// # Errors
     /// As [`crate::LogDriver::read`]; `Corrupt`, `Incompatible`, `ClusterReplaced`.
     pub async fn begin(core: Arc<LogCore>) -> Result<LogFollower> {
-        let newest = (0, None);
+        let (newest, last, in_doubt, streak, checkpointing) = Default::default();
         let mut follower =
-            LogFollower { core, next: 1, newest, in_doubt: false, checkpointing: None };
+            LogFollower { core, next: 1, newest, last, in_doubt, streak, checkpointing };
         follower.restore().await?;
         follower.catch_up().await?;
         follower.core.connected();
@@ -86,6 +97,9 @@ impl LogFollower {
     /// Writes what waits, and reads what is new.
     async fn turn(&mut self) -> Result<()> {
         loop {
+            if let Some(end) = self.streak.pause_until(Instant::now()) {
+                tokio::time::sleep_until(end.into()).await;
+            }
             let reads = self.core.queue.take_reads();
             match self.advance(!reads.is_empty()).await {
                 Ok(()) => reads.into_iter().for_each(|read| drop(read.send(Ok(())))),
@@ -110,13 +124,12 @@ impl LogFollower {
             if !commands.is_empty() && self.append(commands).await? {
                 return Ok(());
             }
+        } else {
+            self.check_last_record().await?;
         }
         // Who comes later may have seen newer data than those that are about to be read.
         let below = self.core.queue.next_number();
         if is_awaited || !self.core.queue.is_empty() {
-            // That a record is absent may be the word of a single server that is cut off and has missed it. What is found
-            // has a majority behind it: so the mark is looked for before the end, and afterwards once more.
-            self.core.read(&self.core.cluster_mark).await?;
             self.catch_up().await?;
         } else {
             let core = self.core.clone();
@@ -129,6 +142,24 @@ impl LogFollower {
         self.core.connected();
         self.core.queue.answer_idle(below, |command| self.reply_without_record(command));
         Ok(())
+    }
+
+    /// After an outage: a record can be read a moment before it is on the disks, and a power cut of the service takes it back.
+    /// To go on would leave this handle with other data than everybody else.
+    async fn check_last_record(&mut self) -> Result<()> {
+        let Some(applied) = self.last.clone() else { return Ok(()) };
+        let (number, core) = (self.next - 1, self.core.clone());
+        let name = core.names.record(number);
+        let found = core.read(&name).await?.map(|content| decode(&content, &name)).transpose()?;
+        if found.as_ref().map(identity) == Some(applied) {
+            return Ok(());
+        }
+        self.is_kept().await?;
+        if self.newest.1.as_ref().is_some_and(|newest| number < newest.kept_from) {
+            return Ok(());
+        }
+        let lost = format!("the service has lost record {number}, which was read before");
+        Err(Error::none(ErrorKind::ClusterReplaced).because(lost))
     }
 
     /// The reply to a command that would change nothing now.
@@ -182,8 +213,8 @@ impl LogFollower {
         loop {
             let name = self.core.names.checkpoint(self.newest.0 + 1);
             let (cluster, newer) =
-                tokio::join!(self.core.read(&self.core.cluster_mark), self.core.read(&name));
-            if cluster?.is_none() {
+                tokio::join!(self.core.exists(&self.core.cluster_mark), self.core.read(&name));
+            if !cluster? {
                 return Err(ErrorKind::ClusterReplaced.into());
             }
             match newer? {
@@ -202,7 +233,7 @@ impl LogFollower {
     async fn restore(&mut self) -> Result<()> {
         let (newest, state) = checkpoint::load_newest(&self.core, self.newest.0).await?;
         if let (_, Some(checkpoint)) = &newest {
-            self.next = checkpoint.upto + 1;
+            (self.next, self.last) = (checkpoint.upto + 1, None);
             *self.core.applied.state.write() = state;
             let everything = AppliedChanges { everything: true, ..AppliedChanges::default() };
             self.core.applied.notify(&everything);
@@ -215,7 +246,8 @@ impl LogFollower {
 
     /// Writes the next record; returns whether it is the log's end now.
     async fn append(&mut self, commands: Vec<(u64, StoreCommand)>) -> Result<bool> {
-        let record = CommandRecord { writer: self.core.writer, commands };
+        let (record, begun) =
+            (CommandRecord { writer: self.core.writer, commands }, Instant::now());
         let name = self.core.names.record(self.next);
         match self.core.create(&name, encode(&record)?).await {
             // The number may be that of a record that was removed.
@@ -228,6 +260,7 @@ impl LogFollower {
                 let core = self.core.clone();
                 tokio::spawn(async move { core.driver.announce(&core.names.namespace).await });
                 self.write_checkpoint();
+                self.streak.wrote(begun, Instant::now());
                 Ok(true)
             }
             // Somebody was faster; the next look shows who.
@@ -260,9 +293,12 @@ impl LogFollower {
         }
         drop(state);
         self.next += 1;
+        self.last = Some(identity(record));
         self.core.applied.notify(&changes);
         if record.writer == self.core.writer {
             self.core.queue.answer(replies);
+        } else {
+            self.streak = WriteStreak::default();
         }
         // The number is taken: whatever else we have sent for it was not written.
         self.in_doubt = false;

@@ -23,6 +23,7 @@
 //! | `queue` | commands and reads that wait for the log |
 //! | `core` | what the tasks of a handle share |
 //! | `checkpoint` | where a new handle begins, and which records nobody needs any more |
+//! | `fairness` | pauses of a handle that writes all the time |
 //! | `follower` | reading the log, and appending to it |
 //! | `liveness` | whose session has ended |
 //! | `watch` | watches that outlive a lost connection |
@@ -31,6 +32,7 @@
 mod checkpoint;
 mod core;
 mod driver;
+mod fairness;
 mod follower;
 mod items;
 mod liveness;

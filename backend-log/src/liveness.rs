@@ -161,7 +161,7 @@ async fn is_over(
     if last.at.elapsed() < session.ttl / 3 && last.beats.next > 0 {
         return Ok(false);
     }
-    while core.read(&core.names.beat(session.id, session.epoch, last.beats.next)).await?.is_some() {
+    while core.exists(&core.names.beat(session.id, session.epoch, last.beats.next)).await? {
         last.beats.next += 1;
         last.at = Instant::now();
     }

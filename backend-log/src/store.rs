@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use coord_api::{
     BoxStream, ClusterId, Coordinator, Error, ErrorKind, Health, Info, Key, Limits, OpenOpts,
-    Prefix, Result, SeenRevision, SessionId, Snapshot, WatchEvent, WatchOpts, Worker,
+    Prefix, Result, Retry, SeenRevision, SessionId, Snapshot, WatchEvent, WatchOpts, Worker,
 };
 use futures_util::future::BoxFuture;
 use replicated_state::command::{CommandReply, StoreCommand};
@@ -25,6 +25,8 @@ const LIMITS: Limits =
     Limits { ttl: (Duration::from_secs(4), Duration::from_secs(3600)), ..Limits::CONTRACT };
 /// Bytes that a namespace's name may have.
 const NAMESPACE_MAX: usize = 100;
+/// Between two attempts to open a handle.
+const OPEN_EVERY: Duration = Duration::from_millis(200);
 
 /// A handle's copy of the data, and the thread that keeps it up to date.
 #[derive(Debug)]
@@ -88,32 +90,59 @@ async fn open_store(
     opts: &OpenOpts,
 ) -> Result<LogStore> {
     let worker = Worker::start("coord-log")?;
-    let (detect, connect_timeout) = (opts.detect, opts.connect_timeout);
-    let opening = worker.spawn(async move {
-        let late = |_| Error::none(ErrorKind::Unavailable).because("no answer in time");
-        let finding = tokio::time::timeout(connect_timeout, find_cluster(&*driver));
-        let cluster = finding.await.map_err(late)??;
-        let core = Arc::new(LogCore {
-            driver,
-            names: ItemNames::new(&namespace, cluster),
-            cluster,
-            cluster_mark: cluster_mark(cluster),
-            writer: uuid::Uuid::new_v4().as_u64_pair().0,
-            applied: Arc::default(),
-            queue: Default::default(),
-            connection: watch::Sender::new(LogConnection::Up),
-            health: watch::Sender::new(Health::Ok),
-            closed: CancellationToken::new(),
-            detect,
-            beats: Default::default(),
-        });
-        let follower = LogFollower::begin(core.clone()).await?;
-        tokio::spawn(follower.run());
-        tokio::spawn(liveness::watch_sessions(core.clone()));
-        Ok::<_, Error>(core)
-    });
+    let opening = worker.spawn(begin_in_time(driver, namespace, opts.clone()));
     let core = opening.await.map_err(|error| Error::none(ErrorKind::Internal).because(error))??;
     Ok(LogStore { core, worker })
+}
+
+/// Tries until the time for connecting is over: a service that answers may still be choosing its leader, or healing.
+async fn begin_in_time(
+    driver: Arc<dyn LogDriver>,
+    namespace: String,
+    opts: OpenOpts,
+) -> Result<Arc<LogCore>> {
+    let deadline = Instant::now() + opts.connect_timeout;
+    loop {
+        match begin(driver.clone(), &namespace, opts.detect, deadline).await {
+            Err(error) if error.retry() == Retry::SameHandle => {
+                tokio::time::sleep(OPEN_EVERY).await;
+                if Instant::now() + OPEN_EVERY >= deadline {
+                    return Err(error);
+                }
+            }
+            done => return done,
+        }
+    }
+}
+
+/// Reads the log, and starts the handle's tasks.
+async fn begin(
+    driver: Arc<dyn LogDriver>,
+    namespace: &str,
+    detect: Duration,
+    deadline: Instant,
+) -> Result<Arc<LogCore>> {
+    let late = |_| Error::none(ErrorKind::Unavailable).because("no answer in time");
+    let finding = tokio::time::timeout_at(deadline.into(), find_cluster(&*driver));
+    let cluster = finding.await.map_err(late)??;
+    let core = Arc::new(LogCore {
+        driver,
+        names: ItemNames::new(namespace, cluster),
+        cluster,
+        cluster_mark: cluster_mark(cluster),
+        writer: uuid::Uuid::new_v4().as_u64_pair().0,
+        applied: Arc::default(),
+        queue: Default::default(),
+        connection: watch::Sender::new(LogConnection::Up),
+        health: watch::Sender::new(Health::Ok),
+        closed: CancellationToken::new(),
+        detect,
+        beats: Default::default(),
+    });
+    let follower = LogFollower::begin(core.clone()).await?;
+    tokio::spawn(follower.run());
+    tokio::spawn(liveness::watch_sessions(core.clone()));
+    Ok(core)
 }
 
 /// The id of the cluster, which is drawn now if it has none.
@@ -134,7 +163,7 @@ async fn find_cluster(driver: &dyn LogDriver) -> Result<ClusterId> {
     let corrupt = || Error::none(ErrorKind::Corrupt).because("the cluster's id");
     let id = ClusterId(id[..].try_into().map_err(|_| corrupt())?);
     let mark = cluster_mark(id);
-    if driver.read(&mark).await?.is_none() {
+    if !driver.exists(&mark).await? {
         driver.create(&mark, Bytes::new()).await?;
     }
     Ok(id)

@@ -161,3 +161,68 @@ async fn a_session_is_lost_when_it_is_no_longer_valid() {
     assert!(late < Duration::from_millis(500), "{late:?}");
     service.set(0, None);
 }
+
+/// Every request takes the same time, as on a service that agrees on reads too.
+#[tokio::test]
+async fn a_handle_that_writes_without_a_pause_lets_others_write() {
+    let (service, busy) = start().await;
+    let other = open(&service, 1).await;
+    (0..2).for_each(|client| service.set(client, Some(Trouble::Slow(Duration::from_millis(5)))));
+    let writers = [0, 1].map(|n| {
+        let busy = busy.clone();
+        tokio::spawn(async move { while busy.txn(Txn::new().put(&key(n), "v")).await.is_ok() {} })
+    });
+    for _ in 0..5 {
+        let before = records(&service).len();
+        other.txn(Txn::new().put(&key(2), "v")).await.unwrap();
+        let waited = records(&service).len() - before;
+        assert!(waited < 300, "{waited} records of the other one came first");
+    }
+    assert!(writers.iter().all(|writer| !writer.is_finished()));
+}
+
+#[tokio::test]
+async fn opening_outlasts_a_short_outage() {
+    let (service, _writer) = start().await;
+    service.set(1, Some(Trouble::Refused));
+    let ending = async {
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        service.set(1, None);
+    };
+    tokio::join!(open(&service, 1), ending);
+}
+
+fn record_name(service: &Service, number: u64) -> String {
+    let is_it =
+        |name: &String| name.rsplit_once(".r").is_some_and(|(_, n)| n.parse() == Ok(number));
+    service.names().into_iter().find(is_it).unwrap()
+}
+
+#[tokio::test]
+async fn a_handle_ends_when_a_power_cut_takes_back_what_it_has_read() {
+    let (service, writer) = start().await;
+    let reader = open(&service, 1).await;
+    writer.txn(Txn::new().put(&key(0), "taken back")).await.unwrap();
+    writer.close().await.unwrap();
+    assert!(reader.get(&key(0), ReadOpts::default()).await.unwrap().0.is_some());
+    service.set(1, Some(Trouble::Refused));
+    let mut health = reader.health();
+    health.wait_for(|health| *health != coord_api::Health::Ok).await.unwrap();
+    service.replace(&record_name(&service, 2), None);
+    open(&service, 2).await.txn(Txn::new().put(&key(0), "kept")).await.unwrap();
+    service.set(1, None);
+    let read = reader.get(&key(0), ReadOpts::default()).await;
+    assert_eq!(read.unwrap_err().kind, ErrorKind::ClusterReplaced);
+}
+
+#[tokio::test]
+async fn a_record_that_is_being_healed_is_waited_for() {
+    let (service, _writer) = start().await;
+    let name = record_name(&service, 1);
+    let content = service.replace(&name, Some(Default::default()));
+    let healing = async {
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        service.replace(&name, content);
+    };
+    tokio::join!(open(&service, 1), healing);
+}

@@ -53,6 +53,7 @@ const MODULES_OF_OTHERS: &[(&str, &[&str])] = &[
             "queue",
             "core",
             "checkpoint",
+            "fairness",
             "follower",
             "liveness",
             "watch",

@@ -50,6 +50,15 @@ impl Service {
         self.items.lock().unwrap().keys().cloned().collect()
     }
 
+    /// Changes or removes an item behind everybody's back; returns what it held.
+    pub fn replace(&self, name: &str, content: Option<Bytes>) -> Option<Bytes> {
+        let mut items = self.items.lock().unwrap();
+        match content {
+            Some(content) => items.insert(name.to_owned(), content),
+            None => items.remove(name),
+        }
+    }
+
     /// The next creation of an item of this kind fails, and has no effect whatever the error says.
     pub fn refuse(&self, kind: char, error: Error) {
         self.refused.lock().unwrap().push((kind, error));
