@@ -4,6 +4,7 @@
 //! name of its own, synced and linked, and synced again, which takes the new name to the disks. Files are never changed
 //! or renamed. A file without content is complete when it is created.
 
+use crate::each_brick::{EachBrick, NameState};
 use crate::library::GfapiVolume;
 use async_trait::async_trait;
 use backend_log::{Creation, LogDriver, ServiceDescription};
@@ -20,6 +21,9 @@ const SIGNAL: &str = "bell";
 /// Bytes of the largest file that is read.
 const FILE_MAX: usize = 4 << 20;
 
+/// How often, and after what pause, a file is looked for that a brick has and the volume does not show yet.
+const LOOKS: (usize, Duration) = (50, Duration::from_millis(20));
+
 /// Each brick tells of a change, one after the other; one look is enough for all.
 const EVENTS_TOGETHER: Duration = Duration::from_millis(5);
 
@@ -29,6 +33,7 @@ const EVENTS_TOGETHER: Duration = Duration::from_millis(5);
 pub struct GfapiDriver {
     volume: Arc<GfapiVolume>,
     hosts: Vec<String>,
+    each_brick: EachBrick,
     /// A complete file whose name was taken when it was to get it. Whoever was late once has only to link the next time,
     /// and is faster than who has to write first.
     prepared: Arc<Mutex<Option<PreparedFile>>>,
@@ -68,7 +73,8 @@ pub fn error_of(error: &io::Error) -> Error {
 impl GfapiDriver {
     pub fn new(volume: GfapiVolume, hosts: Vec<String>) -> GfapiDriver {
         let (prepared, has_looked) = Default::default();
-        GfapiDriver { volume: Arc::new(volume), hosts, prepared, has_looked }
+        let each_brick = EachBrick::new(&hosts);
+        GfapiDriver { volume: Arc::new(volume), hosts, each_brick, prepared, has_looked }
     }
 
     /// Runs calls on a thread where they may block.
@@ -80,6 +86,11 @@ impl GfapiDriver {
         let done = tokio::task::spawn_blocking(move || act(&volume)).await;
         done.map_err(|error| Error::unknown(ErrorKind::Internal).because(error))?
     }
+}
+
+/// The same, and which item it was about.
+fn error_at(name: &str, error: &io::Error) -> Error {
+    error_of(error).because(format_args!("{name}: {error}"))
 }
 
 /// Whether a name was free for what was just done.
@@ -146,7 +157,10 @@ impl LogDriver for GfapiDriver {
                 *prepared.lock() = Some(file);
                 return Ok((linked, None));
             }
-            Ok((linked, Some(file.path)))
+            // One brick alone may have the new name. While the others have the file too, healing links it there; otherwise it
+            // creates empty files and fills them later. A full disk needs the room more.
+            let stays = linked.as_ref().is_err_and(|error| error.kind != ErrorKind::StorageFull);
+            Ok((linked, (!stays).then_some(file.path)))
         });
         let (linked, path) = linked.await?;
         if let Some(path) = path {
@@ -157,20 +171,35 @@ impl LogDriver for GfapiDriver {
     }
 
     async fn read(&self, name: &str) -> Result<Option<Bytes>> {
-        let name = format!("/{name}");
-        self.on_thread(move |volume| {
-            match volume.length(&name).map_err(|error| error_of(&error))? {
-                None => return Ok(None),
-                Some(0) => return Ok(Some(Bytes::new())),
-                Some(_) => {}
+        let (path, named) = (format!("/{name}"), |error| error_at(name, &error));
+        for _ in 0..LOOKS.0 {
+            let state = self.each_brick.state_of(&path).await.map_err(named)?;
+            if state == NameState::Free {
+                return Ok(None);
             }
-            match volume.read(&name, FILE_MAX) {
-                Ok(content) => Ok(Some(content.into())),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-                Err(error) => Err(error_of(&error)),
+            // The volume heals what is disputed, and knows which brick has the whole content.
+            let wanted = path.clone();
+            match self.on_thread(move |volume| Ok(volume.read(&wanted, FILE_MAX))).await? {
+                Ok(content) => return Ok(Some(content.into())),
+                Err(_) if state == NameState::OnMinority => return Ok(None),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) if error.raw_os_error() == Some(libc::EIO) => {
+                    self.each_brick.break_tie(&path).await.map_err(named)?;
+                }
+                Err(error) => return Err(named(error)),
             }
-        })
-        .await
+            tokio::time::sleep(LOOKS.1).await;
+        }
+        Err(named(io::Error::other("the bricks differ, and were not healed in time")))
+    }
+
+    async fn exists(&self, name: &str) -> Result<bool> {
+        let state = self.each_brick.state_of(&format!("/{name}")).await;
+        match state.map_err(|error| error_at(name, &error))? {
+            NameState::Free => Ok(false),
+            NameState::Taken => Ok(true),
+            NameState::OnMinority | NameState::Disputed => Ok(self.read(name).await?.is_some()),
+        }
     }
 
     async fn remove(&self, name: &str) -> Result<()> {
@@ -192,9 +221,10 @@ impl LogDriver for GfapiDriver {
         // The bricks tell whoever has looked at the file lately, and forget that when they restart.
         let path = format!("/{log}.{SIGNAL}");
         let look = move |volume: &GfapiVolume| {
-            if matches!(volume.length(&path), Ok(None)) && volume.create(&path, &[]).is_err() {
-                // Another one was faster.
-                volume.length(&path).ok();
+            if volume.observe(&path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
+                // It fails if another one was faster.
+                volume.create(&path, &[]).ok();
+                volume.observe(&path).ok();
             }
             Ok(())
         };
@@ -212,3 +242,6 @@ impl LogDriver for GfapiDriver {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

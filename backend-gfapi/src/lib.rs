@@ -9,10 +9,14 @@
 //! | `library` | the client library |
 //! | `volfile` | volfiles of bricks, clients and self-heal daemons |
 //! | `bricks` | a node's brick: its folder, its processes |
+//! | `connect` | connecting to the volume, or to some of its bricks |
+//! | `each_brick` | asking each brick by itself: is a name free, have two writers tied |
 //! | `driver` | the log's items as files |
 
 mod bricks;
+mod connect;
 mod driver;
+mod each_brick;
 mod library;
 mod volfile;
 
@@ -21,8 +25,7 @@ pub use bricks::{BrickNode, BrickProcess, stop};
 use async_trait::async_trait;
 use coord_api::{Backend, Coordinator, Error, ErrorKind, OpenOpts, Result, ServiceUrl};
 use driver::GfapiDriver;
-use library::GfapiVolume;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,6 +33,8 @@ use std::time::Duration;
 const PORT: u16 = 24017;
 /// Between two looks whether a node's processes run.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
+/// Between two attempts to connect to the volume.
+const CONNECT_EVERY: Duration = Duration::from_secs(1);
 
 /// The daemon's start waits no longer for the name service and the brick.
 const FIRST_LOOK: Duration = Duration::from_secs(1);
@@ -46,31 +51,21 @@ fn parse(url: &str) -> Result<ServiceUrl> {
     }
 }
 
-/// A volfile that is there while the library reads it.
-struct TemporaryFile(PathBuf);
-
-impl Drop for TemporaryFile {
-    fn drop(&mut self) {
-        // One that stays says nothing that the URL does not.
-        std::fs::remove_file(&self.0).ok();
-    }
-}
-
-fn connect(hosts: &[String]) -> std::io::Result<GfapiVolume> {
-    let name = format!("coordination-{}.vol", uuid::Uuid::new_v4().simple());
-    let volfile = TemporaryFile(std::env::temp_dir().join(name));
-    std::fs::write(&volfile.0, volfile::client(hosts))?;
-    GfapiVolume::connect(&volfile.0, Path::new("/dev/null"))
-}
-
+/// Tries until the time for connecting is over: bricks that listen may still be starting.
 async fn driver(url: &ServiceUrl, opts: &OpenOpts) -> Result<Arc<GfapiDriver>> {
-    let hosts = url.hosts.clone();
-    let connecting = tokio::task::spawn_blocking(move || connect(&hosts));
-    let late = |_| Error::none(ErrorKind::Unavailable).because("no answer from the bricks");
-    let connected = tokio::time::timeout(opts.connect_timeout, connecting).await.map_err(late)?;
-    let internal = |error| Error::none(ErrorKind::Internal).because(error);
-    let volume = connected.map_err(internal)?.map_err(|error| driver::error_of(&error))?;
-    Ok(Arc::new(GfapiDriver::new(volume, url.hosts.clone())))
+    let deadline = tokio::time::Instant::now() + opts.connect_timeout;
+    let mut failure = Error::none(ErrorKind::Unavailable).because("no answer from the bricks");
+    while failure.kind == ErrorKind::Unavailable && tokio::time::Instant::now() < deadline {
+        let hosts = url.hosts.clone();
+        let connecting = tokio::task::spawn_blocking(move || connect::to_bricks(&hosts));
+        let Ok(connected) = tokio::time::timeout_at(deadline, connecting).await else { break };
+        match connected.map_err(|error| Error::none(ErrorKind::Internal).because(error))? {
+            Ok(volume) => return Ok(Arc::new(GfapiDriver::new(volume, url.hosts.clone()))),
+            Err(error) => failure = driver::error_of(&error),
+        }
+        tokio::time::sleep_until(deadline.min(tokio::time::Instant::now() + CONNECT_EVERY)).await;
+    }
+    Err(failure)
 }
 
 #[async_trait]

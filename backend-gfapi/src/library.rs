@@ -2,7 +2,7 @@
 //!
 //! All calls block. The library is never unloaded, for its threads stay.
 //!
-//! Facts: signatures, api/src/glfs.h; who frees an upcall, glfs.h at `glfs_upcall_cbk`; its flags, glfs-handles.h:54 (v10.3).
+//! Facts: signatures, api/src/glfs.h and glfs-handles.h; who frees an upcall, glfs.h at `glfs_upcall_cbk`; its flags, glfs-handles.h:54 (v10.3).
 
 #![allow(unsafe_code, reason = "a C library")]
 
@@ -29,7 +29,17 @@ struct RawVolume([u8; 0]);
 /// An open file.
 #[repr(C)]
 struct RawFile([u8; 0]);
+/// A file that was looked up.
+#[repr(C)]
+struct RawObject([u8; 0]);
 
+type LookupFunction = unsafe extern "C" fn(
+    *mut RawVolume,
+    *mut RawObject,
+    *const c_char,
+    *mut libc::stat,
+    c_int,
+) -> *mut RawObject;
 type UpcallFunction = unsafe extern "C" fn(*mut c_void, *mut c_void);
 
 /// The functions used, each under its name without `glfs_`.
@@ -48,6 +58,9 @@ struct Functions {
     link: unsafe extern "C" fn(*mut RawVolume, *const c_char, *const c_char) -> c_int,
     unlink: unsafe extern "C" fn(*mut RawVolume, *const c_char) -> c_int,
     stat: unsafe extern "C" fn(*mut RawVolume, *const c_char, *mut libc::stat) -> c_int,
+    h_lookupat: LookupFunction,
+    h_open: unsafe extern "C" fn(*mut RawVolume, *mut RawObject, c_int) -> *mut RawFile,
+    h_close: unsafe extern "C" fn(*mut RawObject) -> c_int,
     upcall_register:
         unsafe extern "C" fn(*mut RawVolume, u32, Option<UpcallFunction>, *mut c_void) -> c_int,
     upcall_get_reason: unsafe extern "C" fn(*mut c_void) -> u32,
@@ -67,7 +80,7 @@ fn functions() -> io::Result<&'static Functions> {
 
 fn load() -> Result<Functions, libloading::Error> {
     // SAFETY: the library's initialisers have no conditions; it is never unloaded, so what is taken from it stays valid.
-    // Each type is that of the function in glfs.h.
+    // Each type is that of the function in the library's headers.
     unsafe {
         let library: &'static Library = Box::leak(Box::new(Library::new(NAME)?));
         Ok(Functions {
@@ -85,6 +98,9 @@ fn load() -> Result<Functions, libloading::Error> {
             link: *library.get(b"glfs_link\0")?,
             unlink: *library.get(b"glfs_unlink\0")?,
             stat: *library.get(b"glfs_stat\0")?,
+            h_lookupat: *library.get(b"glfs_h_lookupat\0")?,
+            h_open: *library.get(b"glfs_h_open\0")?,
+            h_close: *library.get(b"glfs_h_close\0")?,
             upcall_register: *library.get(b"glfs_upcall_register\0")?,
             upcall_get_reason: *library.get(b"glfs_upcall_get_reason\0")?,
             upcall_get_event: *library.get(b"glfs_upcall_get_event\0")?,
@@ -123,6 +139,21 @@ pub struct GfapiVolume {
 unsafe impl Send for GfapiVolume {}
 // SAFETY: as above.
 unsafe impl Sync for GfapiVolume {}
+
+/// A file that was looked up. The library forgets it when this is dropped; one that is reached by its path stays in the
+/// library's memory, and every record and heartbeat has a new name.
+struct FoundFile {
+    raw: *mut RawObject,
+    functions: &'static Functions,
+    inode: u64,
+}
+
+impl Drop for FoundFile {
+    fn drop(&mut self) {
+        // SAFETY: it was looked up, and is closed once.
+        unsafe { (self.functions.h_close)(self.raw) };
+    }
+}
 
 /// A file, closed when dropped.
 struct OpenFile {
@@ -184,6 +215,28 @@ impl GfapiVolume {
         Ok(OpenFile { raw, functions: self.functions })
     }
 
+    fn find(&self, path: &str) -> io::Result<FoundFile> {
+        let path = text(path)?;
+        let mut stat = MaybeUninit::<libc::stat>::zeroed();
+        // SAFETY: the volume is connected, and the text lives until the call returns. An absolute path needs no parent. The
+        // library fills in the structure, for which zeros are valid, too.
+        let (raw, stat) = unsafe {
+            let (parent, place) = (ptr::null_mut(), stat.as_mut_ptr());
+            let raw = (self.functions.h_lookupat)(self.raw, parent, path.as_ptr(), place, 0);
+            (raw, stat.assume_init())
+        };
+        if raw.is_null() {
+            return Err(Error::last_os_error());
+        }
+        Ok(FoundFile { raw, functions: self.functions, inode: stat.st_ino })
+    }
+
+    fn open_to_read(&self, path: &str) -> io::Result<OpenFile> {
+        let (found, flags) = (self.find(path)?, rustix::fs::OFlags::RDONLY.bits() as c_int);
+        // SAFETY: the volume is connected, and the file was found in it. An open file does not need the found one.
+        self.file(unsafe { (self.functions.h_open)(self.raw, found.raw, flags) })
+    }
+
     /// Creates a file that was not there, with this content, which is on the disks when this returns.
     pub fn create(&self, path: &str, content: &[u8]) -> io::Result<()> {
         let path = text(path)?;
@@ -202,13 +255,7 @@ impl GfapiVolume {
     /// Takes a file to the disks, with the names that it has now: file systems with a journal write a file's latest names
     /// when it is synced, and the bricks' own call for folders does nothing.
     pub fn sync(&self, path: &str) -> io::Result<()> {
-        let path = text(path)?;
-        // SAFETY: as in `create`.
-        let file = self.file(unsafe {
-            let flags = rustix::fs::OFlags::RDONLY.bits() as c_int;
-            (self.functions.open)(self.raw, path.as_ptr(), flags)
-        })?;
-        self.flush(&file)
+        self.flush(&self.open_to_read(path)?)
     }
 
     fn flush(&self, file: &OpenFile) -> io::Result<()> {
@@ -244,12 +291,7 @@ impl GfapiVolume {
 
     /// The content of a file of up to `limit` bytes.
     pub fn read(&self, path: &str, limit: usize) -> io::Result<Vec<u8>> {
-        let path = text(path)?;
-        // SAFETY: as in `create`.
-        let file = self.file(unsafe {
-            let flags = rustix::fs::OFlags::RDONLY.bits() as c_int;
-            (self.functions.open)(self.raw, path.as_ptr(), flags)
-        })?;
+        let file = self.open_to_read(path)?;
         let mut content = Vec::new();
         let mut piece = vec![0; 128 << 10];
         loop {
@@ -268,21 +310,21 @@ impl GfapiVolume {
         }
     }
 
-    /// How long a file is, if it is there. A majority of the servers has a file that is found; that there is none may be
-    /// the answer of a single one, if the others are cut off meanwhile.
-    pub fn length(&self, path: &str) -> io::Result<Option<u64>> {
+    /// The inode number of a file, which is the same on all bricks, if the file is found. What a replicated volume finds, a
+    /// majority of its bricks has; it may miss such a file.
+    pub fn inode(&self, path: &str) -> io::Result<Option<u64>> {
+        match self.find(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            found => Ok(Some(found?.inode)),
+        }
+    }
+
+    /// Looks at a file and keeps it in memory, so that writes to it wake [`GfapiVolume::changed`].
+    pub fn observe(&self, path: &str) -> io::Result<()> {
         let path = text(path)?;
         let mut stat = MaybeUninit::<libc::stat>::zeroed();
-        // SAFETY: as in `create`; the library fills in the structure, for which zeros are valid, too.
-        let (found, stat) = unsafe {
-            let found = (self.functions.stat)(self.raw, path.as_ptr(), stat.as_mut_ptr());
-            (done(found), stat.assume_init())
-        };
-        match found {
-            Ok(()) => Ok(Some(stat.st_size.unsigned_abs())),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(error),
-        }
+        // SAFETY: as in `create`; the library fills in the structure.
+        done(unsafe { (self.functions.stat)(self.raw, path.as_ptr(), stat.as_mut_ptr()) })
     }
 
     /// Gives a file another name, unless the name is taken.

@@ -10,6 +10,8 @@ use std::path::Path;
 
 /// What a brick is called by its clients.
 const BRICK: &str = "coordination";
+/// Nothing is read or written without a majority of the bricks.
+const QUORUM: (&str, &str) = ("quorum-type", "auto");
 
 /// Names and values of a translator's options.
 type LayerOptions<'a> = &'a [(&'a str, &'a str)];
@@ -85,10 +87,13 @@ pub fn brick(place: &CoordinationBrick) -> String {
     text + &layer("coordination-server", "protocol/server", &server, &[BRICK.to_owned()])
 }
 
-/// The replicated bricks, as clients and the self-heal daemon have them.
-fn replicated(hosts: &[String], more: LayerOptions) -> (String, String) {
+/// The replicated bricks, as clients and the self-heal daemon have them: each host with its place among all bricks.
+fn replicated<'a>(
+    hosts: impl IntoIterator<Item = (usize, &'a String)>,
+    more: LayerOptions,
+) -> (String, String) {
     let (mut text, mut clients) = (String::new(), Vec::new());
-    for (at, host) in hosts.iter().enumerate() {
+    for (at, host) in hosts {
         let (name, port) = host.rsplit_once(':').unwrap_or((host, ""));
         let client = format!("coordination-client-{at}");
         let options = [
@@ -110,7 +115,6 @@ fn replicated(hosts: &[String], more: LayerOptions) -> (String, String) {
     let pending = clients.join(",");
     let mut options = vec![
         ("afr-pending-xattr", pending.as_str()),
-        ("quorum-type", "auto"),
         // While a brick comes back, some clients have it and some have not. Two that create the same name then may both
         // leave a file: one on a majority, and one on that brick alone, which has to go.
         ("favorite-child-policy", "majority"),
@@ -127,12 +131,20 @@ fn replicated(hosts: &[String], more: LayerOptions) -> (String, String) {
 }
 
 pub fn client(hosts: &[String]) -> String {
-    let (text, top) = replicated(hosts, &[]);
+    let (text, top) = replicated(hosts.iter().enumerate(), &[QUORUM]);
+    text + &layer("coordination-top", "debug/io-stats", &[], &[top])
+}
+
+/// A client that heals names among these bricks alone, each given with its place among all of them. With a quorum it would
+/// be content with a name on the first of two.
+pub fn healer_of_some<'a>(hosts: impl IntoIterator<Item = (usize, &'a String)>) -> String {
+    let (text, top) = replicated(hosts, &[("quorum-type", "none")]);
     text + &layer("coordination-top", "debug/io-stats", &[], &[top])
 }
 
 pub fn heal_daemon(hosts: &[String]) -> String {
-    let (text, top) = replicated(hosts, &[("iam-self-heal-daemon", "yes")]);
+    let (text, top) =
+        replicated(hosts.iter().enumerate(), &[QUORUM, ("iam-self-heal-daemon", "yes")]);
     text + &layer("glustershd", "debug/io-stats", &[], &[top])
 }
 
