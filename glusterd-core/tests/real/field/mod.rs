@@ -26,7 +26,7 @@ pub enum Backend {
     Local,
     Etcd,
     ZooKeeper,
-    /// Coordination bricks on the first three nodes.
+    /// Coordination bricks on the first three nodes, or on the first of two.
     Gluster,
 }
 
@@ -52,7 +52,15 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// With `FIELD_BACKEND=etcd`, `zk` or `gfapi` in the environment that service stands in for the built-in store.
     pub fn of(backend: Backend, nodes: usize) -> Plan {
+        let backend = match (backend, std::env::var("FIELD_BACKEND").as_deref()) {
+            (Backend::Local, Ok("etcd")) => Backend::Etcd,
+            (Backend::Local, Ok("zk")) => Backend::ZooKeeper,
+            (Backend::Local, Ok("gfapi")) => Backend::Gluster,
+            (Backend::Local, Ok(other)) => panic!("FIELD_BACKEND={other}: etcd, zk or gfapi"),
+            (planned, _) => planned,
+        };
         Plan { backend, nodes, session_ttl_s: 10, limit: Duration::from_secs(1500) }
     }
 }
@@ -104,7 +112,7 @@ impl Field {
             field.start(node);
         }
         field.form_pool(members);
-        if plan.backend == Backend::Local && members >= 3 {
+        if members >= 3 {
             field.await_masters();
         }
         field
@@ -113,6 +121,9 @@ impl Field {
     /// Waits until the first three nodes know of three masters of the built-in store. A probe does not wait for that,
     /// and a node that fails before may take the quorum with it.
     pub fn await_masters(&self) {
+        if self.plan.backend != Backend::Local {
+            return;
+        }
         self.until("three masters", SETTLE, |field| {
             (1..=3).all(|node| {
                 let shown = field.node(node).sh("glusterd coordinator status --json").out;
@@ -144,7 +155,10 @@ impl Field {
     pub fn configure(&self, node: usize, more: &str) {
         let url = match self.plan.backend.service() {
             Some(service) => service.url_at(&address(CENTER)),
-            None if self.plan.backend == Backend::Gluster => "gfapi://node1,node2,node3".to_owned(),
+            None if self.plan.backend == Backend::Gluster => match self.plan.nodes {
+                ..3 => "gfapi://node1".to_owned(),
+                _ => "gfapi://node1,node2,node3".to_owned(),
+            },
             None => "local:".to_owned(),
         };
         let ttl = self.plan.session_ttl_s;
