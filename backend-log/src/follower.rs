@@ -43,6 +43,8 @@ pub struct LogFollower {
     newest: (u64, Option<Checkpoint>),
     /// The record before `next`, unless the handle has just begun at a checkpoint.
     last: Option<RecordIdentity>,
+    /// The last record before an outage, with its number, until it is found again.
+    unconfirmed: Option<(u64, RecordIdentity)>,
     /// A record of ours may have been written at `next`.
     in_doubt: bool,
     streak: WriteStreak,
@@ -55,9 +57,17 @@ impl LogFollower {
     /// # Errors
     /// As [`crate::LogDriver::read`]; `Corrupt`, `Incompatible`, `ClusterReplaced`.
     pub async fn begin(core: Arc<LogCore>) -> Result<LogFollower> {
-        let (newest, last, in_doubt, streak, checkpointing) = Default::default();
-        let mut follower =
-            LogFollower { core, next: 1, newest, last, in_doubt, streak, checkpointing };
+        let (newest, last, unconfirmed, in_doubt, streak, checkpointing) = Default::default();
+        let mut follower = LogFollower {
+            core,
+            next: 1,
+            newest,
+            last,
+            unconfirmed,
+            in_doubt,
+            streak,
+            checkpointing,
+        };
         follower.restore().await?;
         follower.catch_up().await?;
         follower.core.connected();
@@ -88,6 +98,8 @@ impl LogFollower {
                 return core.end(Error { effect: Effect::None, ..error });
             }
             core.disconnected(&error);
+            let last = self.last.clone().map(|identity| (self.next - 1, identity));
+            self.unconfirmed = self.unconfirmed.take().or(last);
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(PAUSES.1);
         }
@@ -117,6 +129,14 @@ impl LogFollower {
     /// Comes to the end of the log: by a record of ours, which nothing else can precede, or by reading. `is_awaited`:
     /// somebody wants to see the end.
     async fn advance(&mut self, is_awaited: bool) -> Result<()> {
+        match self.confirm_last_record().await {
+            Ok(()) => self.unconfirmed = None,
+            Err(error) if ends_log(&error) => return Err(error),
+            // A service may go on while it cannot show an old record, as bricks do that were not healed. The next turn asks again.
+            Err(error) => {
+                tracing::debug!(%error, "a record from before the outage is not confirmed")
+            }
+        }
         // After an error, whether the service answers is asked first.
         if *self.core.connection.borrow() == LogConnection::Up {
             let needs_record = |command: &_| self.reply_without_record(command).is_none();
@@ -124,8 +144,6 @@ impl LogFollower {
             if !commands.is_empty() && self.append(commands).await? {
                 return Ok(());
             }
-        } else {
-            self.check_last_record().await?;
         }
         // Who comes later may have seen newer data than those that are about to be read.
         let below = self.core.queue.next_number();
@@ -146,9 +164,9 @@ impl LogFollower {
 
     /// After an outage: a record can be read a moment before it is on the disks, and a power cut of the service takes it back.
     /// To go on would leave this handle with other data than everybody else.
-    async fn check_last_record(&mut self) -> Result<()> {
-        let Some(applied) = self.last.clone() else { return Ok(()) };
-        let (number, core) = (self.next - 1, self.core.clone());
+    async fn confirm_last_record(&mut self) -> Result<()> {
+        let Some((number, applied)) = self.unconfirmed.clone() else { return Ok(()) };
+        let core = self.core.clone();
         let name = core.names.record(number);
         let found = core.read(&name).await?.map(|content| decode(&content, &name)).transpose()?;
         if found.as_ref().map(identity) == Some(applied) {

@@ -226,3 +226,14 @@ async fn a_record_that_is_being_healed_is_waited_for() {
     };
     tokio::join!(open(&service, 1), healing);
 }
+
+#[tokio::test]
+async fn a_handle_goes_on_while_an_old_record_cannot_be_read() {
+    let (service, writer) = start().await;
+    service.set(0, Some(Trouble::Refused));
+    let mut health = writer.health();
+    health.wait_for(|health| *health != coord_api::Health::Ok).await.unwrap();
+    service.replace(&record_name(&service, 1), Some(Default::default()));
+    service.set(0, None);
+    writer.txn(Txn::new().put(&key(0), "v")).await.unwrap();
+}
