@@ -88,7 +88,7 @@ impl GfapiDriver {
     }
 }
 
-/// The same, and which item it was about.
+/// What the library's error means, with the name of the item that it is about.
 fn error_at(name: &str, error: &io::Error) -> Error {
     error_of(error).because(format_args!("{name}: {error}"))
 }

@@ -74,7 +74,7 @@ async fn what_a_majority_has_is_never_said_to_be_absent() {
     assert_eq!(driver.read("record").await, Ok(None));
     single[0].link("/first", "/record").unwrap();
     single[1].link("/first", "/record").unwrap();
-    // The volume gives up on both, and passes on the word of the third.
+    // The replicated volume would give up on both, and pass on the word of the third.
     bricks.running[..2].iter().for_each(|brick| set_paused(brick, true));
     assert_eq!(
         driver.read("record").await.map_err(|error| error.kind),
