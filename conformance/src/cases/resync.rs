@@ -1,6 +1,6 @@
 //! Watches through faults (W9, W12, W13, W17, W21).
 
-use crate::case::{CaseClient, cases, key, within};
+use crate::case::{CaseClient, cases, key, steadily, within};
 use crate::harness::Fault;
 use crate::{CaseContext, Dice, Fold};
 use coord_api::{
@@ -294,7 +294,9 @@ cases! { resync;
         };
         let error = within(patience(&cx), "the end of the watch", end).await;
         assert_eq!(error.kind, ErrorKind::ClusterReplaced);
-        let answer = pair.writer.get(&pair.key("first"), ReadOpts::default()).await;
+        // The writer has a connection of its own, which may come back later than the watcher's.
+        let first = pair.key("first");
+        let answer = steadily(&cx, || pair.writer.get(&first, ReadOpts::default())).await;
         assert_eq!(answer.map_err(|e| e.kind), Err(ErrorKind::ClusterReplaced));
         let answer = put(&pair.writer, &pair.key("k"), "v").await;
         let answer = answer.map_err(|e| (e.kind.clone(), e.is_unknown()));
