@@ -78,7 +78,6 @@ pub struct DaemonParts {
     /// Calls from other nodes' commands end here too.
     pub(super) local: Arc<LocalNode>,
     pub(super) mailbox: Arc<Mailbox>,
-    pub(super) member_client: Arc<dyn MemberClient>,
     pub(super) announced: Arc<Announced>,
     /// Where it stands who this node is.
     pub(super) identity: Arc<IdentityFiles>,
@@ -153,14 +152,11 @@ impl DaemonParts {
                 tls: tls.clone(),
                 bind_address: settings.bind_address.clone(),
             },
+            member_client: member_client.clone(),
         });
         let announced = Arc::new(Announced::default());
         let mailbox = Mailbox::new(store.clone(), announced.clone());
-        let nodes = PoolNodes {
-            local: local.clone(),
-            mailbox: mailbox.clone(),
-            member_client: member_client.clone(),
-        };
+        let nodes = PoolNodes { local: local.clone(), mailbox: mailbox.clone() };
         let identity_files = Arc::new(IdentityFiles::new(*identity));
         let members = Arc::new(Members::new(store.clone(), host.clone()));
         let certificates = security::certificates(settings, tls.is_some());
@@ -172,7 +168,6 @@ impl DaemonParts {
             health: HealthView::new(store.clone(), host.clone()),
             files: Arc::new(files.clone()),
             bootstrap_state: Arc::new(BootstrapState::new(host.clone())),
-            member_client: member_client.clone(),
             identity: identity_files,
             pool: identity.pool,
             dumps: settings.dumps.clone(),

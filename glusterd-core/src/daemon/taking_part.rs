@@ -51,7 +51,7 @@ impl DaemonParts {
         tokio::spawn(membership::tell_of_peers(self.store.clone(), host.clone()));
         tokio::spawn(membership::hold_for_stock_changes(
             self.store.clone(),
-            self.member_client.clone(),
+            self.local.member_client.clone(),
             self.local.own_store.is_some(),
         ));
         tokio::spawn(membership::warn_of_clones(self.store.clone(), here, ttl));
@@ -62,7 +62,7 @@ impl DaemonParts {
         tokio::spawn(membership::track_reachable_peers(
             self.store.clone(),
             host.clone(),
-            self.member_client.clone(),
+            self.local.member_client.clone(),
             announced,
         ));
         let announcement = Announcement {

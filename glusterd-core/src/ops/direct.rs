@@ -101,7 +101,7 @@ impl PoolNodes {
         let text = serde_json::to_string(request).expect("text, numbers and lists");
         let patience = bounded(request, until).saturating_duration_since(Instant::now());
         let failed = |why: &str| silent(node, &format!("{UNASKED}: {why}"));
-        match self.member_client.ask(view.me, peer, text, patience).await {
+        match self.local.member_client.ask(view.me, peer, text, patience).await {
             Ok(text) => {
                 serde_json::from_str(&text).unwrap_or_else(|_| failed("its answer cannot be read"))
             }

@@ -33,6 +33,24 @@ pub(super) async fn look(
     look_at(store, membership::registered_at(store.coordinator(), addresses).await?).await
 }
 
+/// The daemon that has answered as `node` at `at`, with those at the other `addresses` of its name. Empty until it has
+/// announced itself.
+pub(super) async fn look_for_answering(
+    store: &Store,
+    (node, at): (NodeId, IpAddr),
+    addresses: &[IpAddr],
+) -> coord_api::Result<Vec<FoundDaemon>> {
+    let mut there = membership::registered_at(store.coordinator(), addresses).await?;
+    // The session of a daemon that has ended lasts for a while, and the machine may have another uuid by now.
+    there.retain(|one| one.node() == node || !one.addresses.contains(&at));
+    let found = look_at(store, there).await?;
+    if found.iter().any(|one| one.node() == node) {
+        return Ok(found);
+    }
+    // A daemon behind an address translation does not know the address that it was named by.
+    look_for(store, node).await
+}
+
 /// A node that is no member of anything yet is left out.
 async fn look_at(store: &Store, all: Vec<Registered>) -> coord_api::Result<Vec<FoundDaemon>> {
     let mut found = Vec::new();

@@ -14,7 +14,7 @@ use crate::health::Trends;
 use crate::host::{
     HOOK_EVENTS, HookQueue, HookRun, Host, MarkBrick, Phase, PrepareBrick, StartBrick,
 };
-use crate::membership::{CallingEnd, OwnStore};
+use crate::membership::{CallingEnd, MemberClient, OwnStore};
 use crate::model::{Brick, BrickRef, NodeId, Refusal, Volume, VolumeName, errno};
 use crate::rpc::Dict;
 use crate::rpc::brick::{BrickAnswer, BrickProc};
@@ -55,6 +55,8 @@ pub struct LocalNode {
     /// The built-in store, if that is the coordination service.
     pub own_store: Option<Arc<dyn OwnStore>>,
     pub calling_end: CallingEnd,
+    /// Calls to other daemons at their port.
+    pub member_client: Arc<dyn MemberClient>,
 }
 
 /// One read, which waits for an election at worst.

@@ -2,7 +2,7 @@
 //!
 //! Facts: glusterd-handler.c:1068-1180 (v10.3): a bind address alone decides who this node is.
 
-use super::found_daemon::{look, look_for, told};
+use super::found_daemon::{look, look_for, look_for_answering, told};
 use super::node::LocalNode;
 use super::response::{FoundDaemon, PeerCandidate};
 use crate::membership::{self, OwnStore, RemoteDaemon};
@@ -21,6 +21,8 @@ const SAME_UUID: i32 = 5;
 const ARRIVAL: Duration = Duration::from_secs(10);
 /// A node that was sent away has left the store by then.
 const DEPARTURE: Duration = Duration::from_secs(20);
+/// A daemon that has just started, or was just detached, has announced itself by then.
+const ANNOUNCEMENT: Duration = Duration::from_secs(5);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
 impl LocalNode {
@@ -75,19 +77,20 @@ impl LocalNode {
         let Some(at) = self.host.contact(name, daemon_port()).await.address() else {
             return Err(Refusal::staged(format!("nobody answers at {first}:{}", daemon_port())));
         };
-        let there = membership::registered_at(self.store.coordinator(), &addresses).await;
-        if let Ok([one]) = there.as_deref() {
-            return Ok(one.node().to_string());
+        // The daemon's own word comes first: an announcement may be that of a daemon that has ended, or of another
+        // machine with the same address on a network of its own.
+        if let Some(node) = self.node_at(me, at).await {
+            return Ok(node.to_string());
         }
-        // Several machines may have the same address on networks of their own.
-        let node = self.node_at(me, at).await;
-        let unknown = || Refusal::staged(format!("no glusterd of this pool answers at {at}"));
-        node.map(|node| node.to_string()).ok_or_else(unknown)
+        match membership::registered_at(self.store.coordinator(), &addresses).await.as_deref() {
+            Ok([one]) => Ok(one.node().to_string()),
+            _ => Err(Refusal::staged(format!("no glusterd of this pool answers at {at}"))),
+        }
     }
 
     /// Who the daemon at an address says it is.
     async fn node_at(&self, me: NodeId, at: IpAddr) -> Option<NodeId> {
-        RemoteDaemon::connect_to(at, me, &self.calling_end).await.ok()??.node()
+        self.member_client.node_at(me, at).await.ok()?.filter(|node| !node.0.is_nil())
     }
 
     /// Why a daemon could not be looked up, or brought here.
@@ -105,20 +108,23 @@ impl LocalNode {
         Refusal::staged(format!("The coordination service cannot be reached.{why}"))
     }
 
-    /// Finds the daemon by its addresses. One behind an address translation does not know the one that it was named
-    /// by: it is asked who it is.
+    /// Asks the daemon at `at` who it is, and finds that one in a shared service. One that does not say is found by
+    /// its addresses alone.
     async fn look_or_ask(
         &self,
         at: IpAddr,
         addresses: &[IpAddr],
     ) -> coord_api::Result<Vec<FoundDaemon>> {
-        let found = look(&self.store, addresses).await?;
-        if !found.is_empty() {
-            return Ok(found);
-        }
-        match self.node_at(self.store.view().me, at).await {
-            Some(node) => look_for(&self.store, node).await,
-            None => Ok(found),
+        let Some(node) = self.node_at(self.store.view().me, at).await else {
+            return look(&self.store, addresses).await;
+        };
+        let until = Instant::now() + ANNOUNCEMENT;
+        loop {
+            let found = look_for_answering(&self.store, (node, at), addresses).await?;
+            if !found.is_empty() || Instant::now() >= until {
+                return Ok(found);
+            }
+            tokio::time::sleep(LOOK_AGAIN).await;
         }
     }
 

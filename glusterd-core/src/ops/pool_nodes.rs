@@ -9,7 +9,6 @@ use super::mailbox::Mailbox;
 use super::node::LocalNode;
 use super::request::{AnnounceGrowth, ConvergeTo, NodeRequest, RemoteHooks};
 use super::response::{GONE, NodeResponse};
-use crate::membership::MemberClient;
 use crate::model::{NodeId, VolumeName};
 use async_trait::async_trait;
 use futures_util::future::join_all;
@@ -21,7 +20,6 @@ use tokio::time::Instant;
 pub struct PoolNodes {
     pub local: Arc<LocalNode>,
     pub mailbox: Arc<Mailbox>,
-    pub member_client: Arc<dyn MemberClient>,
 }
 
 #[async_trait]

@@ -1,7 +1,7 @@
 //! Nodes that are probed and detached: at any pace, while they are down, behind a closed port, and copies of
 //! others.
 
-use super::field::{Backend, Field, Plan};
+use super::field::{Backend, Field, Plan, SETTLE};
 use std::time::{Duration, Instant};
 
 const NODES: [usize; 3] = [1, 2, 3];
@@ -93,4 +93,23 @@ fn a_failed_probe_says_why() {
     field.start(3);
     quickly(&field, 1, "peer probe node3");
     is_one_pool(&field);
+}
+
+/// On a shared service the session of a daemon outlasts it, and its machine may have another uuid by then.
+#[test]
+fn the_daemon_that_answers_is_probed_and_no_former_one() {
+    let field = Field::new(Plan { session_ttl_s: 120, ..Plan::of(Backend::Etcd, 2) });
+    field.each(&[1, 2], |node| field.start(node));
+    field.form_pool(1);
+    field.kill(2);
+    field.node(2).sh("rm -rf /var/lib/glusterd/*");
+    // Only the former daemon is announced.
+    field.close_port_from(2, 2379);
+    field.start(2);
+    let done = field.gluster(1, "peer probe node2");
+    assert!(done.exit != 0 && done.err.contains("node2 runs no glusterd that uses"), "{done:?}");
+    // Both are.
+    field.heal();
+    field.until("the probe", SETTLE / 2, |field| field.gluster(1, "peer probe node2").exit == 0);
+    field.agree(&[1, 2]).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
 }
