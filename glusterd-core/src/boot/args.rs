@@ -201,11 +201,8 @@ fn help() -> String {
         let _ = writeln!(text, "  {short}--{:<40} {}", format!("{}{tail}", row.long), row.help);
     }
     text.push_str("\nConfiguration: /etc/glusterfs/glusterd.vol, /etc/glusterfs/glusterd.toml, GLUSTERD_SECTION__KEY in the environment.\n");
-    text.push_str("`glusterd health': what is wrong in the pool, and what to do.\n");
-    text.push_str("`glusterd node replace', `glusterd node rename': another machine for a dead one, another name.\n");
-    text.push_str("`glusterd history', `glusterd undo': who has changed what, and the way back.\n");
-    text.push_str("`glusterd coordinator --help': moving and saving what a pool keeps in its coordination service.\n");
-    text
+    text.push_str("\nCommands; `glusterd COMMAND --help' says more:\n");
+    text + &pages::command_lines()
 }
 
 fn command() -> Command {

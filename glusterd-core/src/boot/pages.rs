@@ -72,10 +72,7 @@ fn command() -> Command {
     Command::new("glusterd")
         .about("GlusterFS management daemon over a coordination service")
         .version(env!("CARGO_PKG_VERSION"))
-        .override_usage(
-            "glusterd [OPTION...]\nglusterd check\nglusterd coordinator COMMAND ...\n\
-             glusterd health|history|undo|node ...",
-        )
+        .override_usage("glusterd [OPTION...]\nglusterd COMMAND ...")
         .disable_help_flag(true)
         .disable_version_flag(true)
         .disable_help_subcommand(true)
@@ -83,6 +80,15 @@ fn command() -> Command {
         .subcommand(check)
         .subcommand(coordinator)
         .subcommands(operator_args::commands())
+}
+
+/// A line for each command, for `glusterd --help`.
+pub(super) fn command_lines() -> String {
+    let line = |command: &Command| {
+        let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+        format!("  {:<12} {about}\n", command.get_name())
+    };
+    command().get_subcommands().filter(|command| command.get_name() != "help").map(line).collect()
 }
 
 fn page(command: &Command) -> Man {
@@ -144,6 +150,9 @@ mod tests {
         ];
         for command in commands {
             assert!(list.contains(&format!("{MAN}/{command}.8\n")), "{command}: {list}");
+        }
+        for command in ["brick", "check", "coordinator", "health"] {
+            assert!(command_lines().contains(&format!("  {command} ")), "{command}");
         }
         let man = text(&format!("{MAN}/glusterd.8"));
         assert!(man.contains("pid\\-file") && !man.contains("aux\\-gfid"), "{man}");

@@ -1,7 +1,7 @@
 //! The commands of the stock `gluster` program: a file per family, a row per command.
 //!
-//! A command parses its dict, decides on one change and writes the reply; `ops` drives it. Adding one touches
-//! its family's file and the table.
+//! A command parses its dict, decides on one change and writes the reply; `ops` drives it. One of stock's has a row
+//! in `table`; for one of our own see CONTRIBUTING.md.
 
 mod add_brick;
 mod bitrot;
