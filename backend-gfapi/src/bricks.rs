@@ -30,6 +30,8 @@ pub struct BrickNode {
     pub hosts: Vec<String>,
     /// Which of them is this node's.
     pub at: usize,
+    /// For tests behind proxies: the brick serves callers from any port, not only from those of root.
+    pub serves_any_port: bool,
 }
 
 /// A program of the node, to be started as it stands here.
@@ -74,7 +76,12 @@ impl BrickNode {
     /// This machine's part, if it has one.
     pub fn of_this_machine(folder: &Path, hosts: &[String]) -> Option<BrickNode> {
         let at = own_host(hosts)?;
-        Some(BrickNode { folder: folder.to_owned(), hosts: hosts.to_vec(), at })
+        Some(BrickNode {
+            folder: folder.to_owned(),
+            hosts: hosts.to_vec(),
+            at,
+            serves_any_port: false,
+        })
     }
 
     fn id(&self) -> Uuid {
@@ -99,6 +106,7 @@ impl BrickNode {
             id: &self.id().to_string(),
             volume_id: &VOLUME.to_string(),
             port: port.ok_or_else(|| Error::other("a host without a port"))?,
+            serves_any_port: self.serves_any_port,
         };
         fs::write(self.folder.join("brick.vol"), volfile::brick(&place))?;
         fs::write(self.folder.join("heal.vol"), volfile::heal_daemon(&self.hosts))?;

@@ -36,6 +36,8 @@ pub struct CoordinationBrick<'a> {
     pub id: &'a str,
     pub volume_id: &'a str,
     pub port: u16,
+    /// Whether callers from ports that any user can have are served.
+    pub serves_any_port: bool,
 }
 
 pub fn brick(place: &CoordinationBrick) -> String {
@@ -83,6 +85,8 @@ pub fn brick(place: &CoordinationBrick) -> String {
         ("transport.tcp-user-timeout", "5"),
         ("auth-path", BRICK),
         ("auth.addr.coordination.allow", "*"),
+        // A brick believes whom a caller says to be. Only the port tells root from the other users of a node.
+        ("rpc-auth-allow-insecure", if place.serves_any_port { "on" } else { "off" }),
     ];
     text + &layer("coordination-server", "protocol/server", &server, &[BRICK.to_owned()])
 }
@@ -102,6 +106,7 @@ fn replicated<'a>(
             ("remote-host", name),
             ("remote-port", port),
             ("remote-subvolume", BRICK),
+            ("client-bind-insecure", "off"),
             ("ping-timeout", "4"),
             ("strict-locks", "on"),
             ("send-gids", "true"),

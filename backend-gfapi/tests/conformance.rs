@@ -89,7 +89,8 @@ impl Bricks {
             (0..BRICKS).map(|at| SocketAddr::new(address(at), PORT).to_string()).collect();
         let machine = |at: usize| {
             let folder = dir.path().join(format!("m{at}"));
-            Machine { node: BrickNode { folder, hosts: hosts.clone(), at }, running: vec![] }
+            let node = BrickNode { folder, hosts: hosts.clone(), at, serves_any_port: true };
+            Machine { node, running: vec![] }
         };
         let machines = Arc::new(Mutex::new((0..BRICKS).map(machine).collect()));
         Bricks { machines, network, open: OpenNamespaces::default(), _dir: dir }

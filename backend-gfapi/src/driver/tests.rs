@@ -38,7 +38,7 @@ impl ThreeBricks {
         let hosts = free.map(|port| port.local_addr().unwrap().to_string()).to_vec();
         let start = |at: usize| {
             let folder = dir.path().join(at.to_string());
-            let node = BrickNode { folder, hosts: hosts.clone(), at };
+            let node = BrickNode { folder, hosts: hosts.clone(), at, serves_any_port: false };
             node.prepare().unwrap();
             let brick = node.processes().remove(0);
             let mut command = Command::new(brick.program);
@@ -143,4 +143,16 @@ async fn a_name_is_free_if_two_of_three_say_so() {
     assert_eq!(each.state_of("/other").await.unwrap(), NameState::Free);
     bricks.kill(1);
     assert!(each.state_of("/other").await.is_err());
+}
+
+/// Any user can run the client library, and tell it to say that he is root.
+#[test]
+fn a_caller_from_a_port_of_any_user_gets_nothing() {
+    let bricks = ThreeBricks::start();
+    bricks.single()[0].create("/secret", b"x").unwrap();
+    let of_root = crate::volfile::client(&bricks.hosts[..1]);
+    let of_user = of_root.replace("client-bind-insecure off", "client-bind-insecure on");
+    let finds = |volfile: &str| connect::by_volfile(volfile)?.inode("/secret");
+    assert!(finds(&of_root).is_ok());
+    assert!(finds(&of_user).is_err());
 }
