@@ -103,7 +103,10 @@ fn local(peer: SocketAddr, here: SocketAddr) -> OtherEnd {
         Ok(Owner::Nobody) => Origin::Foreign.into(),
         Err(error) => {
             tracing::debug!(%error, %peer, "the kernel does not say whose connection it is");
-            Origin::Own.into()
+            // A user can bring other errors about, as by using up descriptors.
+            let never_tells =
+                matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied);
+            if never_tells { Origin::Own.into() } else { Origin::Foreign.into() }
         }
     }
 }
@@ -121,6 +124,7 @@ const INET: u8 = 2;
 const INET6: u8 = 10;
 /// Of `nlmsghdr`, and of `inet_diag_msg` behind it.
 const HEADER_BYTES: usize = 16;
+const REMOTE_PORT_AT: usize = HEADER_BYTES + 6;
 const UID_AT: usize = HEADER_BYTES + 64;
 const INODE_AT: usize = UID_AT + 4;
 
@@ -192,9 +196,13 @@ fn asked(peer: SocketAddr, here: SocketAddr) -> nix::Result<Owner> {
         Some(u32::from_ne_bytes(bytes.try_into().ok()?))
     };
     let kind = u16::from_ne_bytes([answer[4], answer[5]]);
+    // Where the kernel finds no connection, as for a socket that is bound to an interface, it answers with a socket that
+    // listens on the same port. That one may be root's.
+    let leads_here = answer[REMOTE_PORT_AT..][..2] == here.port().to_be_bytes();
     match (word(UID_AT), word(INODE_AT)) {
-        (Some(_), Some(0)) if kind == SOCK_DIAG_BY_FAMILY => Ok(Owner::Nobody),
-        (Some(uid), Some(_)) if kind == SOCK_DIAG_BY_FAMILY => Ok(Owner::User(uid)),
+        (Some(uid), Some(inode)) if kind == SOCK_DIAG_BY_FAMILY => {
+            Ok(if leads_here && inode != 0 { Owner::User(uid) } else { Owner::Nobody })
+        }
         // An error, a negative number behind the header.
         _ => {
             let number = word(HEADER_BYTES).map(|number| number.cast_signed().wrapping_neg());
@@ -253,6 +261,13 @@ mod tests {
         let far = "10.1.2.3:1023".parse().unwrap();
         let known = by_loopback(far, "10.1.2.4:24007".parse().unwrap());
         assert_eq!(known, Origin::Foreign.into());
+    }
+
+    #[test]
+    fn who_listens_on_a_callers_port_is_not_the_caller() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let found = owner(listener.local_addr().unwrap(), "127.0.0.1:24007".parse().unwrap());
+        assert_eq!(found.unwrap(), Owner::Nobody);
     }
 
     /// Its answer is always the same then.
