@@ -2,7 +2,7 @@
 //!
 //! Facts: glusterd.c:1477-1800 (v10.3).
 
-use crate::model::SNAPSHOT_MOUNTS;
+use crate::model::{BTRFS_MOUNTS, SNAPSHOT_MOUNTS};
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown};
@@ -33,11 +33,11 @@ const WORK: &[&str] = &[
     "glusterfind/.keys",
 ];
 /// Below the run directory.
-const RUN: &[&str] = &["", "vols", "bitd", "scrub", "quotad"];
+const RUN: &[&str] = &["", "vols", "bitd", "scrub", "quotad", "shd"];
 /// Fixed paths, whatever the settings say (processes.md 18, trap 1 of stock).
 const FIXED: &[&str] = &["/var/run/gluster", "/var/lib/glusterd/ss_brick"];
-/// The same folder, unless `/var/run` is one of its own.
-const SNAPSHOTS: [&str; 2] = [SNAPSHOT_MOUNTS, "/var/run/gluster/snaps"];
+/// Where snapshots are mounted; the first two are the same folder, unless `/var/run` is one of its own.
+const SNAPSHOTS: [&str; 3] = [SNAPSHOT_MOUNTS, "/var/run/gluster/snaps", BTRFS_MOUNTS];
 
 /// Debian's packages let the group `gluster` write there, for what its members dump.
 const RUN_FOLDERS: [&str; 2] = ["/run/gluster", "/var/run/gluster"];
@@ -73,7 +73,7 @@ fn guard(path: &Path) -> io::Result<()> {
     if found.mode() & 0o022 != 0 && found.mode() & STICKY == 0 {
         fs::set_permissions(path, Permissions::from_mode(found.mode() & 0o777 | STICKY))?;
     }
-    for name in RUN.iter().chain(&["snaps"]).filter(|name| !name.is_empty()) {
+    for name in RUN.iter().chain(&["snaps", "btrfs"]).filter(|name| !name.is_empty()) {
         let entry = path.join(name);
         let is_foreign = |entry: fs::Metadata| entry.uid() != 0 || entry.file_type().is_symlink();
         if fs::symlink_metadata(&entry).is_ok_and(is_foreign) {
@@ -153,13 +153,14 @@ mod tests {
             make(folder).unwrap();
         }
         fs::set_permissions(&run, Permissions::from_mode(0o775)).unwrap();
-        std::os::unix::fs::symlink(&victim, run.join("vols")).unwrap();
+        let planted = ["vols", "shd", "btrfs"].map(|name| run.join(name));
+        planted.iter().for_each(|link| std::os::unix::fs::symlink(&victim, link).unwrap());
         guard(&run).unwrap();
         assert_eq!(fs::metadata(&run).unwrap().mode() & 0o7777, 0o1775);
-        assert!(fs::symlink_metadata(run.join("vols")).is_err(), "set aside");
+        assert!(planted.iter().all(|link| fs::symlink_metadata(link).is_err()), "set aside");
         assert!(run.join("quotad").is_dir());
         guard(&run).unwrap();
-        assert_eq!(fs::read_dir(&run).unwrap().count(), 2);
+        assert_eq!(fs::read_dir(&run).unwrap().count(), 4);
     }
 
     #[test]

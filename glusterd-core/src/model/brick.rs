@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// Where the file systems of snapshots are mounted, in a folder for each brick; compiled into stock as well.
 pub const SNAPSHOT_MOUNTS: &str = "/run/gluster/snaps";
+/// Where the top of a btrfs is mounted for a moment, to make or remove a snapshot.
+pub const BTRFS_MOUNTS: &str = "/run/gluster/btrfs";
 
 /// `HOST:/absolute/path` as the user typed it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, derive_more::Display)]

@@ -24,7 +24,7 @@ mod task;
 mod volume;
 mod word;
 
-pub use brick::{Brick, BrickRef, BrickSpec, SNAPSHOT_MOUNTS, overlaps};
+pub use brick::{BTRFS_MOUNTS, Brick, BrickRef, BrickSpec, SNAPSHOT_MOUNTS, overlaps};
 pub use file_state::FileState;
 pub use layout::{Kind, Layout};
 pub use names::{NodeId, SnapshotName, VolumeId, VolumeName, dash_path, strip_dash_path};

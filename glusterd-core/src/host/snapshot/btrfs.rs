@@ -8,13 +8,11 @@ use super::mounts::{mount, mount_hidden, mount_of_path, must, said, unmount};
 use super::{PlannedSnapshot, SnapshotDriver, SnapshotSpace};
 use crate::host::Host;
 use crate::host::brick_dir::mount_dir;
-use crate::model::BrickMount;
+use crate::model::{BTRFS_MOUNTS, BrickMount};
 use async_trait::async_trait;
 use std::io::ErrorKind;
 
 const BTRFS: &str = "btrfs";
-/// Where the top of a file system is mounted while something is done there, in a folder for each time.
-const TOPS: &str = "/run/gluster/btrfs";
 /// For a brick that has none.
 const NEW_SUBVOLUME: &str = "gluster-brick";
 
@@ -70,8 +68,8 @@ fn uuid(shown: &str) -> Option<&str> {
 
 /// Takes away what a daemon has left that was killed. `own`: how the folders of this one begin.
 async fn unmount_left(host: &dyn Host, own: &str) {
-    for name in host.list(TOPS).await.unwrap_or_default() {
-        let folder = format!("{TOPS}/{name}");
+    for name in host.list(BTRFS_MOUNTS).await.unwrap_or_default() {
+        let folder = format!("{BTRFS_MOUNTS}/{name}");
         if !folder.starts_with(own) && unmount(host, &folder).await.is_ok() {
             let _next_time = host.remove_empty_dir(&folder).await;
         }
@@ -85,10 +83,11 @@ async fn at_top<T>(
     snapshot: &BrickMount,
     act: impl AsyncFnOnce(&str) -> Result<T, String>,
 ) -> Result<T, String> {
-    let own = format!("{TOPS}/{}.", std::process::id());
+    let own = format!("{BTRFS_MOUNTS}/{}.", std::process::id());
     unmount_left(host, &own).await;
-    host.make_dirs(TOPS).await.map_err(|error| format!("{TOPS}: {error}"))?;
-    let folder = host.make_temp_dir(&own).await.map_err(|error| format!("{TOPS}: {error}"))?;
+    host.make_dirs(BTRFS_MOUNTS).await.map_err(|error| format!("{BTRFS_MOUNTS}: {error}"))?;
+    let folder =
+        host.make_temp_dir(&own).await.map_err(|error| format!("{BTRFS_MOUNTS}: {error}"))?;
     mount_hidden(host, snapshot, "subvolid=5", &folder).await?;
     let done = act(&folder).await;
     unmount(host, &folder).await?;
@@ -275,7 +274,7 @@ mod tests {
     /// A machine on which every program succeeds, and no disk has the subvolume.
     fn machine() -> FakeHost {
         let host = FakeHost::new(1);
-        for folder in ["/run", "/run/gluster", TOPS] {
+        for folder in ["/run", "/run/gluster", BTRFS_MOUNTS] {
             host.fs.mkdir(folder, 0o755).unwrap();
         }
         host
@@ -288,7 +287,7 @@ mod tests {
         let folder = async |top: &str| Ok(top.to_owned());
         let (a, b) = tokio::join!(at_top(&host, &mount, folder), at_top(&host, &mount, folder));
         assert_ne!(a.unwrap(), b.unwrap());
-        assert_eq!(host.fs.remove_empty_dir(TOPS).map_err(|error| error.kind()), Ok(()));
+        assert_eq!(host.fs.remove_empty_dir(BTRFS_MOUNTS).map_err(|error| error.kind()), Ok(()));
     }
 
     #[tokio::test]
