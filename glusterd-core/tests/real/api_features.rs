@@ -58,6 +58,10 @@ fn quota_limits_are_set_listed_and_removed() {
         "quota/limits",
         json!({"path": "/d", "objects": true, "hard": 10, "soft_percent": 50}),
     );
+    machine.must("volume quota v limit-usage /d 1GB");
+    machine.must("volume quota v remove /d");
+    let history = run(&machine, "curl -s localhost:24010/api/v1/history");
+    assert!(history.contains("limit-usage ...") && !history.contains("/d"), "{history}");
     assert!(machine.must("volume quota v list-objects /d").contains("50%(5)"));
     run(&machine, "rmdir /mnt/m/gone && head -c 8192 /dev/urandom > '/mnt/m/d/e f/file'");
     let bytes = json!({"path": "/d/e f", "objects": false, "hard": 1 << 20, "soft_percent": null, "used": 8192});

@@ -40,6 +40,8 @@ pub struct WhichHistory {
 }
 
 /// Who has changed what, the newest first
+///
+/// Without a token a command ends before the first path in it.
 #[utoipa::path(get, path = "/history", tag = "pool", operation_id = "list_history", params(WhichHistory),
     responses((status = 200, body = Vec<HistoryEntry>), Problems))]
 pub async fn history(
@@ -53,7 +55,18 @@ pub async fn history(
     let found = pool.context.commands.history(asked.volume.as_deref()).await?.into_iter();
     let is_wanted =
         |entry: &HistoryEntry| asked.before.is_none_or(|before| entry.revision < before);
-    Ok(Json(found.filter(is_wanted).take(most(asked.limit)).collect()))
+    let mut shown: Vec<HistoryEntry> = found.filter(is_wanted).take(most(asked.limit)).collect();
+    if pool.caller.name.is_none() {
+        shown.iter_mut().for_each(|entry| cut_at_path(&mut entry.author.command));
+    }
+    Ok(Json(shown))
+}
+
+/// A user of the machine may have no right to the name of a file in a volume, as of a folder with a quota.
+fn cut_at_path(command: &mut String) {
+    if let Some(at) = command.find(" /") {
+        command.replace_range(at.., " ...");
+    }
 }
 
 /// Take a change back; refused where bricks or files would be lost
