@@ -212,14 +212,22 @@ pub async fn eventually<F: Future<Output = bool>>(
 
 /// Repeats a call that must merely succeed: a server that was just healed may bring one more election with it, and
 /// servers that are short of time several. The last error is returned when the time for recovery is over.
-pub(crate) async fn steadily<T, F>(
-    cx: &CaseContext,
+pub(crate) async fn steadily<T, F>(cx: &CaseContext, call: impl FnMut() -> F) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    steadily_for(cx.death() + cx.timing.ttl, call).await
+}
+
+/// As [`steadily`], for `limit` or the time for recovery, whichever is longer.
+pub(crate) async fn steadily_for<T, F>(
+    limit: Duration,
     mut call: impl FnMut() -> F,
 ) -> Result<T, Error>
 where
     F: Future<Output = Result<T, Error>>,
 {
-    let end = Instant::now() + RECOVERY.max(cx.death() + cx.timing.ttl);
+    let end = Instant::now() + RECOVERY.max(limit);
     let passes = |kind: &ErrorKind| {
         matches!(kind, ErrorKind::Unavailable | ErrorKind::Timeout | ErrorKind::SessionLost)
     };

@@ -8,7 +8,7 @@ use futures_util::StreamExt;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::case::{CaseClient, slack, within};
+use crate::case::{CaseClient, slack, steadily_for, within};
 
 /// The folded state of one stream; panics when W1, W4, W5 or W9 is broken.
 pub struct Fold {
@@ -98,7 +98,8 @@ impl Fold {
 
     /// Folds until the state is as new as `revision`, then compares with a read (W2).
     pub async fn settle(&mut self, client: &CaseClient) -> Result<(), coord_api::Error> {
-        let now = client.list(&self.prefix, ReadOpts::default()).await?;
+        let now =
+            steadily_for(self.patience, || client.list(&self.prefix, ReadOpts::default())).await?;
         let (versions, seen) = (versions(&now.entries), |f: &Fold| f.versions());
         let what = format!("the state of revision {}", now.revision);
         self.until(&what, |fold| seen(fold) == versions).await;

@@ -1,6 +1,6 @@
 //! Election (E1-E6).
 
-use crate::case::{CaseClient, cases, ephemeral, eventually, key, persistent, within};
+use crate::case::{CaseClient, cases, ephemeral, eventually, key, persistent, steadily, within};
 use crate::harness::Fault;
 use crate::{CaseContext, Dice};
 use coord_api::{CoordinatorExt, Error, Key, Leadership, Prefix, ReadOpts, Session, Txn};
@@ -119,7 +119,7 @@ cases! { elect;
         cx.heal().await?;
         let works = || async { a.client.barrier(None).await.is_ok() };
         eventually(cx.timing.ttl + 3 * cx.timing.short, "a reconnect", works).await;
-        assert!(!a.writes(&first, &k).await?, "E1: a former leader writes");
+        assert!(!steadily(&cx, || a.writes(&first, &k)).await?, "E1: a former leader writes");
     }
 
     [E6 E5 E1] fn deleting_the_candidate_deposes(cx) {

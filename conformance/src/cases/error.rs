@@ -93,12 +93,14 @@ cases! { error;
             let txn = txn.within(cx.timing.short / 4);
             let call = tokio::spawn(async move { writer.txn(txn).await });
             tokio::time::sleep(cx.timing.short / 20).await;
+            // A write that is still under way may come after the witness's.
+            let was_applied = value(&witness, &k).await? == Some(format!("mine{i}"));
             put(&witness, &k, &format!("theirs{i}")).await?;
             healed(&cx, &client).await?;
-            let answer = call.await.expect("no panic");
+            drop(call.await.expect("no panic"));
             put(&client, &key(&space, "marker"), "v").await?;
             let now = value(&witness, &k).await?;
-            if answer.is_err_and(|error| error.is_unknown()) && i % 2 == 0 {
+            if was_applied {
                 assert_eq!(now, Some(format!("theirs{i}")), "X3: sent again after round {i}");
             }
         }
@@ -137,7 +139,8 @@ cases! { error;
                 client.get(&k, ReadOpts::default().within(asked)).await.err()
             };
             assert!(error.is_some(), "a frozen server answered");
-            assert!(begun.elapsed() < asked + cx.timing.short, "G2: {:?}", begun.elapsed());
+            let limit = asked + cx.timing.short;
+            assert!(begun.elapsed() < limit, "G2: not within {limit:?}: {:?}", begun.elapsed());
         }
         healed(&cx, &client).await?;
     }

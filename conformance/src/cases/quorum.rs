@@ -60,7 +60,7 @@ async fn decided(cx: &CaseContext, client: &CaseClient, txn: Txn) -> TxnOutcome 
     let limit = gone(cx) * slack();
     match tokio::time::timeout(limit, answer).await {
         Ok(outcome) => outcome,
-        Err(_) => panic!("no answer within {limit:?}: {last:?}"),
+        Err(_) => panic!("an answer: not within {limit:?}: {last:?}"),
     }
 }
 
@@ -219,7 +219,9 @@ cases! { quorum;
             cx.heal().await?;
         }
         steadily(&cx, || session.txn(Txn::new())).await?;
-        assert!(matches!(*session.state().borrow(), SessionState::Alive { .. }));
+        // Only the next heartbeat ends a suspension.
+        let alive = || async { matches!(*session.state().borrow(), SessionState::Alive { .. }) };
+        eventually(gone(&cx), "S5: alive", alive).await;
         let found = steadily(&cx, || witness.get(&mine, ReadOpts::default())).await?.0;
         assert!(found.is_some(), "S4");
     }
@@ -240,7 +242,8 @@ cases! { quorum;
             };
             let error = error.expect("too few are left to agree on anything");
             assert!(write || error.effect == Effect::None, "X4: {error}");
-            assert!(begun.elapsed() < asked + cx.timing.short, "G2: {:?}", begun.elapsed());
+            let limit = asked + cx.timing.short;
+            assert!(begun.elapsed() < limit, "G2: not within {limit:?}: {:?}", begun.elapsed());
         }
         cx.heal().await?;
         works(&cx, &client).await;

@@ -70,9 +70,9 @@ impl Pair {
         cx.heal().await?;
         self.fold.settle(&self.writer).await?;
         let after = self.key("after");
-        put(&self.writer, &after, "v").await?;
+        steadily(cx, || put(&self.writer, &after, "v")).await?;
         self.fold.settle(&self.writer).await?;
-        delete(&self.writer, &after).await?;
+        steadily(cx, || delete(&self.writer, &after)).await?;
         self.fold.settle(&self.writer).await
     }
 }
@@ -306,6 +306,9 @@ cases! { resync;
         fresh.ensure_space(&pair.space, coord_api::SpaceKind::Persistent).await?;
         let all = fresh.list(&Prefix::all(&pair.space), ReadOpts::default()).await?;
         assert_eq!(all.entries, [], "G6: no write was sent");
+        // The new cluster has an identity by now, perhaps of the same revision as the former one's.
+        let answer = steadily(&cx, || put(&pair.writer, &first, "v")).await;
+        assert_eq!(answer.map_err(|e| e.kind), Err(ErrorKind::ClusterReplaced));
     }
 
     [W4 W9] needs [Proxy] fn delayed_events_after_reconnect_dropped(cx) {

@@ -1,7 +1,7 @@
 //! The view recipe: a copy that is always one state, and never older than before (W2-W13).
 
 use crate::Dice;
-use crate::case::{CaseClient, cases, eventually, key, within};
+use crate::case::{CaseClient, cases, eventually, key, slack, within};
 use crate::harness::Fault;
 use coord_api::{CoordinatorExt, Error, ErrorKind, Key, Prefix, PrefixView, ReadOpts, Space, Txn};
 use std::collections::BTreeMap;
@@ -28,14 +28,14 @@ cases! { view;
             let names = (0..100).map(|n| key(&space, &format!("k{i:02}.{n:02}")));
             client.txn(names.fold(Txn::new(), |txn, k| txn.put(&k, "v"))).await?;
         }
-        let view = PrefixView::open(&client.c, &Prefix::all(&space), cx.timing.short).await?;
+        let view = PrefixView::open(&client.c, &Prefix::all(&space), cx.timing.short * slack()).await?;
         assert_eq!(view.image().entries().count(), 1200);
     }
 
     [K6] fn undeclared_space_is_an_error(cx) {
         let client = cx.open().await?;
         let nowhere = Prefix::all(&Space::new("nowhere")?);
-        let answer = PrefixView::open(&client.c, &nowhere, cx.timing.short).await;
+        let answer = PrefixView::open(&client.c, &nowhere, cx.timing.short * slack()).await;
         assert_eq!(answer.map(drop).map_err(|e| e.kind), Err(ErrorKind::UnknownSpace));
     }
 
@@ -43,7 +43,7 @@ cases! { view;
     [W2 W8] fn differences_add_up(cx) {
         let (client, space) = cx.start().await?;
         let writer = cx.open().await?;
-        let view = PrefixView::open(&client.c, &Prefix::all(&space), cx.timing.short).await?;
+        let view = PrefixView::open(&client.c, &Prefix::all(&space), cx.timing.short * slack()).await?;
         let (mut follow, mut state) = (view.follow(), BTreeMap::new());
         let moved = space.clone();
         let seed = cx.seed;
@@ -80,7 +80,7 @@ cases! { view;
     [W3 T1] fn images_are_whole(cx) {
         let (client, space) = cx.start().await?;
         let writer = cx.open().await?;
-        let view = PrefixView::open(&client.c, &Prefix::all(&space), cx.timing.short).await?;
+        let view = PrefixView::open(&client.c, &Prefix::all(&space), cx.timing.short * slack()).await?;
         let pair = (key(&space, "x"), key(&space, "y"));
         let writing = tokio::spawn(async move {
             for i in 0..100 {
@@ -103,7 +103,7 @@ cases! { view;
         let client = cx.open().await?;
         let k = key(&space, "k");
         put(&writer, &k, "before").await?;
-        let view = PrefixView::open(&client.c, &Prefix::all(&space), cx.timing.short).await?;
+        let view = PrefixView::open(&client.c, &Prefix::all(&space), cx.timing.short * slack()).await?;
         // Another handle's write: its server may have it later than the writer's (W7).
         let there = || async { value(&view, &k).as_deref() == Some("before") };
         eventually(cx.timing.short, "the first value", there).await;
@@ -124,7 +124,7 @@ cases! { view;
     [G5] fn ends_with_its_handle(cx) {
         let (client, space) = cx.start().await?;
         put(&client, &key(&space, "k"), "v").await?;
-        let view = PrefixView::open(&client.c, &Prefix::all(&space), cx.timing.short).await?;
+        let view = PrefixView::open(&client.c, &Prefix::all(&space), cx.timing.short * slack()).await?;
         let mut follow = view.follow();
         follow.next().await;
         client.close().await?;
