@@ -21,10 +21,9 @@ pub(crate) struct EtcdCore {
     pub pool: Arc<ConnectionPool>,
     pub layout: EtcdLayout,
     pub opts: OpenOpts,
-    /// Where the identity is, and the revision at which it was written; compared by every
-    /// transaction and read.
+    /// Where the identity is, and its record; compared by every transaction and read.
     pub id_key: String,
-    pub id_created: i64,
+    id_record: PbKeyValue,
     pub cluster: ClusterId,
     spaces: Mutex<HashMap<Space, SpaceKind>>,
     /// The newest revision this handle has shown to anybody (R3, W11).
@@ -50,9 +49,9 @@ impl EtcdCore {
             id_key = layout.id();
             identity = identify(&pool, &id_key, deadline).await;
         }
-        let (cluster, id_created) = identity?;
+        let (cluster, id_record) = identity?;
         let (spaces, seen) = Default::default();
-        let core = EtcdCore { pool, layout, opts, id_key, id_created, cluster, spaces, seen };
+        let core = EtcdCore { pool, layout, opts, id_key, id_record, cluster, spaces, seen };
         core.learn_spaces(deadline).await?;
         Ok(core)
     }
@@ -78,9 +77,27 @@ impl EtcdCore {
         Instant::now() + timeout.unwrap_or(self.opts.request_timeout)
     }
 
-    /// Holds while the servers are the ones this handle was opened on (G6).
-    pub fn same_cluster(&self) -> Compare {
-        Compare::create_revision(self.id_key.clone(), CompareOp::Equal, self.id_created)
+    /// Holds while the servers are the ones this handle was opened on (G6). The identity is often a cluster's first key,
+    /// so another cluster may have its own at the same revision; a copy has the same one at another revision.
+    pub fn same_cluster(&self) -> Vec<Compare> {
+        let (key, PbKeyValue { create_revision, value, .. }) = (&self.id_key, &self.id_record);
+        vec![
+            Compare::create_revision(key.clone(), CompareOp::Equal, *create_revision),
+            Compare::value(key.clone(), CompareOp::Equal, value.clone()),
+        ]
+    }
+
+    /// The same for what a read of [`EtcdCore::id_key`] has found.
+    pub fn is_own_identity(&self, found: Option<&PbKeyValue>) -> bool {
+        let own = &self.id_record;
+        found.is_some_and(|kv| kv.create_revision == own.create_revision && kv.value == own.value)
+    }
+
+    /// Holds in this handle's cluster while there is no such key.
+    pub fn same_cluster_without(&self, key: &str) -> Vec<Compare> {
+        let mut compares = self.same_cluster();
+        compares.push(Compare::create_revision(key, CompareOp::Equal, 0));
+        compares
     }
 
     /// Runs a read-only transaction: all ranges at one revision.
@@ -94,7 +111,7 @@ impl EtcdCore {
         ranges: Vec<TxnOp>,
         deadline: Instant,
     ) -> Result<(Vec<KeyValues>, Revision)> {
-        let txn = Txn::new().when([self.same_cluster()]).and_then(ranges);
+        let txn = Txn::new().when(self.same_cluster()).and_then(ranges);
         let (succeeded, revision, responses) =
             take_apart(self.pool.txn(kind, deadline, &txn).await?)?;
         if !succeeded {
@@ -131,9 +148,11 @@ impl EtcdCore {
             Err(error) => return Err(error),
         }
         let key = self.layout.space(space);
-        let txn = Txn::new()
-            .when([self.same_cluster(), Compare::create_revision(key.clone(), CompareOp::Equal, 0)])
-            .and_then([TxnOp::put(key, kind.name(), None)]);
+        let txn = Txn::new().when(self.same_cluster_without(&key)).and_then([TxnOp::put(
+            key,
+            kind.name(),
+            None,
+        )]);
         self.pool.txn(CallKind::Read, deadline, &txn).await?;
         match self.kind_of(space, deadline).await? {
             found if found == kind => Ok(()),
@@ -204,8 +223,12 @@ pub(crate) fn corrupt(what: &str) -> Error {
     Error::none(ErrorKind::Corrupt).because(what)
 }
 
-/// The identity under `key` and when it was written; drawn now if there is none.
-async fn identify(pool: &ConnectionPool, key: &str, deadline: Instant) -> Result<(ClusterId, i64)> {
+/// The identity under `key` and its record; drawn now if there is none.
+async fn identify(
+    pool: &ConnectionPool,
+    key: &str,
+    deadline: Instant,
+) -> Result<(ClusterId, PbKeyValue)> {
     if let Some(found) = read_id(pool, key, deadline).await? {
         return Ok(found);
     }
@@ -217,7 +240,7 @@ async fn read_id(
     pool: &ConnectionPool,
     key: &str,
     deadline: Instant,
-) -> Result<Option<(ClusterId, i64)>> {
+) -> Result<Option<(ClusterId, PbKeyValue)>> {
     let read = |mut client: etcd_client::Client| async move {
         client.get(key, Some(GetOptions::new())).await.map_err(AttemptError::from)
     };
@@ -226,7 +249,7 @@ async fn read_id(
     let text = std::str::from_utf8(&kv.value).ok();
     let id = text.and_then(|text| uuid::Uuid::try_parse(text).ok());
     let id = id.ok_or_else(|| corrupt("the identity is no UUID"))?;
-    Ok(Some((ClusterId(*id.as_bytes()), kv.create_revision)))
+    Ok(Some((ClusterId(*id.as_bytes()), kv)))
 }
 
 /// Several openers may do this at once and again: the first one's identity stays.

@@ -285,7 +285,7 @@ async fn look(core: Arc<EtcdCore>, space: Space, base: Revision) -> Result<Proof
         .with_limit(1)
         .with_min_mod_revision(raw(base.0) + 1);
     let get = TxnOp::get(start, Some(options));
-    let txn = etcd_client::Txn::new().when([core.same_cluster()]).and_then([get]);
+    let txn = etcd_client::Txn::new().when(core.same_cluster()).and_then([get]);
     let answer = core.pool.txn(CallKind::Read, core.deadline(None), &txn).await?.0;
     if !answer.succeeded {
         return Err(ErrorKind::ClusterReplaced.into());

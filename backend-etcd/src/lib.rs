@@ -2,7 +2,7 @@
 //!
 //! What etcd gives natively: multi-key transactions, revisions, leases. What is added here: calls
 //! that move on from a dead or silent server ([`pool`]), and one watch per space that finds its way
-//! back after every loss ([`follow`]). Costs beyond the plain request: one compare in each
+//! back after every loss ([`follow`]). Costs beyond the plain request: two compares in each
 //! transaction and read (the cluster's identity), one more in those of a session; one small read each
 //! detect/4 on each connection in use ([`probe`]).
 //!

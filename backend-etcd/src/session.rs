@@ -11,7 +11,7 @@ use coord_api::{
     Error, ErrorKind, RequestTime, Result, Revision, SessionId, SessionOpts, SessionService, Txn,
     TxnOutcome,
 };
-use etcd_client::{Client, Compare, CompareOp, LeaseGrantOptions, PutOptions, TxnOp};
+use etcd_client::{Client, LeaseGrantOptions, PutOptions, TxnOp};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -123,7 +123,7 @@ async fn mark(core: &EtcdCore, id: SessionId, name: &str) -> Result<Revision> {
     let name: String = name.chars().take(200).collect();
     // Whoever writes it twice writes the same: creation revision is what counts.
     let txn = etcd_client::Txn::new()
-        .when([core.same_cluster(), Compare::create_revision(key.clone(), CompareOp::Equal, 0)])
+        .when(core.same_cluster_without(&key))
         .and_then([TxnOp::put(key.clone(), name, Some(options))])
         .or_else([TxnOp::get(key.clone(), None), TxnOp::get(core.id_key.clone(), None)]);
     let answer = core.pool.txn(CallKind::Read, core.deadline(None), &txn).await?;
@@ -133,7 +133,7 @@ async fn mark(core: &EtcdCore, id: SessionId, name: &str) -> Result<Revision> {
     }
     let mut found = responses.into_iter().map(|response| response.range().into_iter().next());
     let (marker, identity) = (found.next().flatten(), found.next().flatten());
-    if identity.map(|kv| kv.create_revision) != Some(core.id_created) {
+    if !core.is_own_identity(identity.as_ref()) {
         return Err(ErrorKind::ClusterReplaced.into());
     }
     let marker = marker.ok_or_else(|| corrupt("the marker is neither absent nor present"))?;

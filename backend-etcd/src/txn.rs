@@ -43,8 +43,8 @@ impl EtcdCore {
     }
 
     fn request(&self, txn: &Txn, author: Option<Author>) -> RawTxn {
-        let mut when = vec![self.same_cluster()];
-        let mut otherwise = vec![self.id_key.clone()];
+        let mut when = self.same_cluster();
+        let mut otherwise = Vec::new();
         if let Some(author) = author {
             let marker = self.layout.session(author.id);
             when.push(created_at(marker.clone(), author.marker));
@@ -58,7 +58,8 @@ impl EtcdCore {
             ops.push(TxnOp::put(self.layout.tick(), "", None));
         }
         let keys_only = |key| TxnOp::get(key, Some(GetOptions::new().with_keys_only()));
-        let otherwise: Vec<TxnOp> = otherwise.into_iter().map(keys_only).collect();
+        let identity = [TxnOp::get(self.id_key.clone(), None)].into_iter();
+        let otherwise: Vec<TxnOp> = identity.chain(otherwise.into_iter().map(keys_only)).collect();
         RawTxn::new().when(when).and_then(ops).or_else(otherwise)
     }
 
@@ -91,7 +92,7 @@ impl EtcdCore {
     fn why(&self, txn: &Txn, author: Option<Author>, ranges: Vec<KeyValues>) -> Result<TxnOutcome> {
         let mut ranges = ranges.into_iter();
         let mut next = || ranges.next().unwrap_or_default().into_iter().next();
-        if next().map(|kv| kv.create_revision) != Some(self.id_created) {
+        if !self.is_own_identity(next().as_ref()) {
             return Err(ErrorKind::ClusterReplaced.into());
         }
         if let Some(author) = author {
