@@ -7,8 +7,9 @@ use parking_lot::RwLock;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-/// Longest life of one case.
-const CASE_LIMIT: Duration = Duration::from_secs(180);
+/// Longest life of one case: this, or that of so many requests if the harness gives them more time than is usual. Some cases
+/// write hundreds of times in a row, beside seven other cases.
+const CASE_LIMIT: (Duration, u32) = (Duration::from_secs(180), 18);
 
 /// What became of one case.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,11 +74,12 @@ impl Runner {
         let _beside = (!global).then(|| self.alone.read());
         let cx = CaseContext::new(self.harness.clone(), &namespace(case), self.seed);
         let future = (case.run)(cx.clone());
+        let limit = CASE_LIMIT.0.max(cx.timing.request * CASE_LIMIT.1);
         let outcome = self.runtime.block_on(async {
-            let task = tokio::spawn(tokio::time::timeout(CASE_LIMIT, future));
+            let task = tokio::spawn(tokio::time::timeout(limit, future));
             let outcome = match task.await {
                 Ok(Ok(verdict)) => judge(verdict),
-                Ok(Err(_)) => CaseOutcome::Failed(format!("still running after {CASE_LIMIT:?}")),
+                Ok(Err(_)) => CaseOutcome::Failed(format!("still running after {limit:?}")),
                 Err(error) => CaseOutcome::Failed(panic_text(error)),
             };
             cx.clean_up(global).await;
