@@ -23,7 +23,7 @@ mod volfile;
 pub use bricks::{BrickNode, BrickProcess, stop};
 
 use async_trait::async_trait;
-use coord_api::{Backend, Coordinator, Error, ErrorKind, OpenOpts, Result, ServiceUrl};
+use coord_api::{Backend, Coordinator, ErrorKind, OpenOpts, Result, ServiceUrl};
 use driver::GfapiDriver;
 use std::path::Path;
 use std::sync::Arc;
@@ -51,21 +51,21 @@ fn parse(url: &str) -> Result<ServiceUrl> {
     }
 }
 
-/// Tries until the time for connecting is over: bricks that listen may still be starting.
+/// Tries until the time for connecting is over: bricks that listen may still be starting. An attempt that is under way by
+/// then may take longer, see [`connect::attempt`].
 async fn driver(url: &ServiceUrl, opts: &OpenOpts) -> Result<Arc<GfapiDriver>> {
     let deadline = tokio::time::Instant::now() + opts.connect_timeout;
-    let mut failure = Error::none(ErrorKind::Unavailable).because("no answer from the bricks");
-    while failure.kind == ErrorKind::Unavailable && tokio::time::Instant::now() < deadline {
-        let hosts = url.hosts.clone();
-        let connecting = tokio::task::spawn_blocking(move || connect::to_bricks(&hosts));
-        let Ok(connected) = tokio::time::timeout_at(deadline, connecting).await else { break };
-        match connected.map_err(|error| Error::none(ErrorKind::Internal).because(error))? {
+    loop {
+        let failure = match connect::attempt(url.hosts.clone()).await {
             Ok(volume) => return Ok(Arc::new(GfapiDriver::new(volume, url.hosts.clone()))),
-            Err(error) => failure = driver::error_of(&error),
+            Err(error) => driver::error_of(&error),
+        };
+        let next = tokio::time::Instant::now() + CONNECT_EVERY;
+        if failure.kind != ErrorKind::Unavailable || next >= deadline {
+            return Err(failure);
         }
-        tokio::time::sleep_until(deadline.min(tokio::time::Instant::now() + CONNECT_EVERY)).await;
+        tokio::time::sleep_until(next).await;
     }
-    Err(failure)
 }
 
 #[async_trait]

@@ -153,6 +153,9 @@ fn a_caller_from_a_port_of_any_user_gets_nothing() {
     let of_root = crate::volfile::client(&bricks.hosts[..1]);
     let of_user = of_root.replace("client-bind-insecure off", "client-bind-insecure on");
     let finds = |volfile: &str| connect::by_volfile(volfile)?.inode("/secret");
+    // The library waits for as long as the brick that refuses it runs.
+    let (found, told) = std::sync::mpsc::channel();
+    std::thread::spawn(move || found.send(finds(&of_user).is_ok()));
     assert!(finds(&of_root).is_ok());
-    assert!(finds(&of_user).is_err());
+    assert_ne!(told.recv_timeout(Duration::from_secs(3)), Ok(true));
 }

@@ -46,6 +46,14 @@ fn a_pool_lives_on_bricks_of_its_own() {
     field.until("a change by two of three", SETTLE, |field| {
         field.gluster(2, "volume set v user.mark 2").exit == 0
     });
+    // It is silent, too, while another daemon starts.
+    field.cut_off(3);
+    field.node(1).end("TERM");
+    field.start(1);
+    field.until("a change by a daemon that has never reached the third", SETTLE, |field| {
+        field.gluster(1, "volume set v user.other 1").exit == 0
+    });
+    field.heal();
     field.start(3);
     field.until("the third has caught up", SETTLE, |field| {
         field.gluster(3, "volume info v").out.contains("user.mark: 2")
