@@ -12,11 +12,13 @@ mod trust;
 mod verifier;
 mod web;
 
+use parking_lot::Mutex;
 use rustls::DEFAULT_VERSIONS;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::sign::CertifiedKey;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -42,12 +44,36 @@ pub enum TlsError {
     Unusable { path: PathBuf, why: String },
 }
 
-/// Both ends of encrypted connections; clones share what was read.
+/// Both ends of encrypted connections; clones share what was read. New connections use the files as they are by then, so
+/// that a renewed certificate needs no restart. While they cannot be used, those from before count.
 #[derive(Clone, derive_more::Debug)]
 #[debug("Tls")]
 pub struct Tls {
+    folder: PathBuf,
+    depth: usize,
+    /// What is in use, and the files as they were last looked at.
+    current: Arc<Mutex<(TlsEnds, FileStamps)>>,
+}
+
+#[derive(Clone)]
+struct TlsEnds {
     acceptor: TlsAcceptor,
     connector: TlsConnector,
+}
+
+/// Inode, length and time of the last change of each file that is there.
+type FileStamps = [Option<(u64, u64, i64, i64)>; 3];
+
+/// The certificate, its key, and those that are trusted.
+fn files_in(folder: &Path) -> [PathBuf; 3] {
+    ["pem", "key", "ca"].map(|end| folder.join(format!("glusterfs.{end}")))
+}
+
+fn stamps(folder: &Path) -> FileStamps {
+    files_in(folder).map(|path| {
+        let about = std::fs::metadata(path).ok()?;
+        Some((about.ino(), about.len(), about.ctime(), about.ctime_nsec()))
+    })
 }
 
 /// Whether management is to be encrypted.
@@ -70,21 +96,26 @@ impl Tls {
     /// # Errors
     /// As [`Tls::of_stock`].
     pub fn load(folder: &Path, depth: usize) -> Result<Tls, TlsError> {
-        let file = |end| folder.join(format!("glusterfs.{end}"));
-        let (pem, key, ca) = (file("pem"), file("key"), file("ca"));
-        let chain = certificates(&pem)?;
-        let trusted = certificates(&ca)?;
-        let secret = PrivateKeyDer::from_pem_slice(&read(&key)?)
-            .map_err(|error| unusable(&key, text(&error)))?;
-        let trust = Arc::new(Trust::new(trusted, depth).map_err(|why| unusable(&ca, why))?);
-        let wrong = |error: rustls::Error| unusable(&pem, error.to_string());
-        let own = Arc::new(own_certificate(chain, secret).map_err(wrong)?);
-        let server = server_config(DEFAULT_VERSIONS, trust.clone(), own.clone());
-        let client = client_config(DEFAULT_VERSIONS, trust, own);
-        Ok(Tls {
-            acceptor: Arc::new(server.map_err(wrong)?).into(),
-            connector: Arc::new(client.map_err(wrong)?).into(),
-        })
+        let stamps = stamps(folder);
+        let current = Arc::new(Mutex::new((TlsEnds::load(folder, depth)?, stamps)));
+        Ok(Tls { folder: folder.to_owned(), depth, current })
+    }
+
+    fn ends(&self) -> TlsEnds {
+        let (mut current, now) = (self.current.lock(), stamps(&self.folder));
+        if current.1 != now {
+            current.1 = now;
+            match TlsEnds::load(&self.folder, self.depth) {
+                Ok(ends) => {
+                    tracing::info!(folder = %self.folder.display(), "certificates were read anew");
+                    current.0 = ends;
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot be used: the former certificates stay in use")
+                }
+            }
+        }
+        current.0.clone()
     }
 
     /// The listening end.
@@ -95,7 +126,7 @@ impl Tls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        self.acceptor.accept(stream).await
+        self.ends().acceptor.accept(stream).await
     }
 
     /// The dialing end.
@@ -108,7 +139,26 @@ impl Tls {
     {
         // Names are not compared and not sent.
         let name = ServerName::try_from("glusterd").expect("a legal name");
-        self.connector.connect(name, stream).await
+        self.ends().connector.connect(name, stream).await
+    }
+}
+
+impl TlsEnds {
+    fn load(folder: &Path, depth: usize) -> Result<TlsEnds, TlsError> {
+        let [pem, key, ca] = files_in(folder);
+        let chain = certificates(&pem)?;
+        let trusted = certificates(&ca)?;
+        let secret = PrivateKeyDer::from_pem_slice(&read(&key)?)
+            .map_err(|error| unusable(&key, text(&error)))?;
+        let trust = Arc::new(Trust::new(trusted, depth).map_err(|why| unusable(&ca, why))?);
+        let wrong = |error: rustls::Error| unusable(&pem, error.to_string());
+        let own = Arc::new(own_certificate(chain, secret).map_err(wrong)?);
+        let server = server_config(DEFAULT_VERSIONS, trust.clone(), own.clone());
+        let client = client_config(DEFAULT_VERSIONS, trust, own);
+        Ok(TlsEnds {
+            acceptor: Arc::new(server.map_err(wrong)?).into(),
+            connector: Arc::new(client.map_err(wrong)?).into(),
+        })
     }
 }
 

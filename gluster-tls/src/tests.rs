@@ -105,6 +105,21 @@ async fn one_certificate_for_all() {
     meet(&tls, &tls).await.unwrap();
 }
 
+#[tokio::test]
+async fn renewed_files_count_once_they_fit_together() {
+    let (node, renewed) = (Folder::alone("old", 2), Folder::alone("new", 2));
+    let (tls, knows_new) = (node.load(), renewed.load());
+    let renew =
+        |name: &str| std::fs::copy(renewed.path().join(name), node.path().join(name)).unwrap();
+    renew("glusterfs.pem");
+    meet(&tls, &tls).await.unwrap();
+    meet(&tls, &knows_new).await.unwrap_err();
+    renew("glusterfs.key");
+    renew("glusterfs.ca");
+    meet(&tls, &knows_new).await.unwrap();
+    meet(&knows_new, &tls).await.unwrap();
+}
+
 /// As the documentation has it: each its own, and a bundle of all.
 #[tokio::test]
 async fn a_bundle_of_all() {
