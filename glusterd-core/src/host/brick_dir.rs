@@ -256,6 +256,10 @@ pub fn check_start(fs: &dyn BrickFs, ask: &StartBrick) -> Result<BrickReady, Str
     }
     let value = match known {
         Ok(Some(value)) => value,
+        // No brick starts in an empty folder. Unmarked it is known for a lost disk, and the answer names the way out.
+        Ok(None) if ask.force && fs.lstat(&format!("{path}/.glusterfs")).is_err() => {
+            return Ok(BrickReady::Skipped);
+        }
         Ok(None) | Err(_) if ask.force => {
             fs.set_xattr(path, VOLUME_ID, ask.volume_id.as_bytes(), true).map_err(|err| {
                 let why = reason(&err);
@@ -506,6 +510,8 @@ mod tests {
                 "Failed to get extended attribute trusted.glusterfs.volume-id for brick dir /m/d. Reason : No data available",
             ),
         );
+        check("/m/d", 7, true, Ok(BrickReady::Skipped));
+        fs.mkdir("/m/d/.glusterfs", 0).unwrap();
         check("/m/d", 7, true, Ok(BrickReady::Yes));
         check("/m/d", 7, false, Ok(BrickReady::Yes));
     }

@@ -80,6 +80,9 @@ fn a_lost_disk_is_told_with_the_way_out() {
     let told = field.gluster(1, "volume start v force");
     let way = "gluster volume reset-brick v node2:/srv/b/v";
     assert!(told.exit != 0 && told.err.contains(way), "{told:?}");
+    field.node(2).sh("mkdir /srv/b/v");
+    let told = field.gluster(1, "volume start v force");
+    assert!(told.exit != 0 && told.err.contains(way), "an empty folder: {told:?}");
     field.must(1, "volume reset-brick v node2:/srv/b/v start");
     field.must(1, "volume reset-brick v node2:/srv/b/v node2:/srv/b/v commit force");
     let healed = |field: &Field| field.node(2).sh("cat /srv/b/v/[ab]* | wc -l").out == "60\n";
