@@ -37,7 +37,7 @@ pub use process::{Command, Exit, Process, ProcessRef, Signal};
 pub use real::RealHost;
 pub use release::{
     certificate_folder, certificate_folder_here, found_release, has_rdma, installed_release,
-    library_folder, release_here,
+    library_folder, release_here, volfile_filters_here,
 };
 pub use snapshot::{PlannedSnapshot, SnapshotDriver, SnapshotSpace, driver_of, plan_snapshot};
 pub use usage::{BrickUsage, ProcessUsage};

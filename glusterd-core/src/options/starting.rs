@@ -33,14 +33,28 @@ pub fn check_start(nodes: &[TranslatorNode]) -> Result<(), String> {
     })
 }
 
-/// A value that is not one word makes the volfile unreadable, for whoever starts next.
+/// A value that is neither one word nor quoted makes the volfile unreadable, for whoever starts next.
 fn readable(node: &TranslatorNode) -> Result<(), String> {
-    match node.options.iter().find(|(_, value)| !is_volfile_word(value)) {
+    match node.options.iter().find(|(_, value)| !is_volfile_word(value) && !is_quoted(value)) {
         Some((key, value)) => {
             Err(format!("option {key}: volume files cannot hold the value '{value}'"))
         }
         None => Ok(()),
     }
+}
+
+/// Whether it is one line in `"`, in which `\` takes the next character as it is. So a regular expression gets into a volfile.
+fn is_quoted(value: &str) -> bool {
+    let Some(inner) = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) else {
+        return false;
+    };
+    let mut chars = inner.chars();
+    while let Some(next) = chars.next() {
+        if next == '"' || (next == '\\' && chars.next().is_none()) {
+            return false;
+        }
+    }
+    !inner.is_empty() && !inner.contains('\n')
 }
 
 fn size(node: &TranslatorNode, option: &str, default: u64) -> u64 {
@@ -136,6 +150,12 @@ mod tests {
     fn values_that_no_volfile_can_hold() {
         let wanted = "option log-level: volume files cannot hold the value 'a \"b'";
         check("debug/io-stats", &[("log-level", "a \"b")], wanted);
+        for value in [r#""^(.+)\\.tmp$""#, r#""a b""#, r#""a\"b""#] {
+            assert!(is_quoted(value), "{value}");
+        }
+        for value in ["\"", "\"\"", r#""a"b""#, r#""a\""#, "\"a\nb\"", r#""a" "b""#] {
+            assert!(!is_quoted(value), "{value}");
+        }
     }
 
     #[test]

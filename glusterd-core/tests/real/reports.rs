@@ -2,6 +2,7 @@
 
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::network;
+use super::sandbox::{Kind, Sandbox};
 
 const NODES: [usize; 3] = [1, 2, 3];
 const SUMS: &str = "cd /mnt/m && sha256sum f*";
@@ -118,4 +119,18 @@ for port in (1000, 2000):
     print(b'protocol/client' in (answer(to) or b''))
 ";
     assert_eq!(network::must(&field.client, ask), "True\nFalse\n");
+}
+
+/// Quotes are how a backslash gets into a volfile.
+#[test]
+fn a_quoted_regular_expression_reaches_the_mount() {
+    let machine = Sandbox::started(Kind::Ours);
+    machine.must("volume create v node1:/srv/b/v force");
+    machine.must(r#"volume set v cluster.extra-hash-regex '"^(.+)\\.tmp$"'"#);
+    machine.must("volume start v");
+    let mounted = machine.sh("mount -t glusterfs -o log-level=DEBUG node1:/v /mnt/m && ls /mnt/m");
+    assert_eq!(mounted.exit, 0, "{mounted:?}");
+    let used =
+        machine.sh("grep -h 'using regex extra-hash-regex' /var/log/glusterfs/mnt-m.log").out;
+    assert!(used.contains(r"^(.+)\.tmp$"), "{used}");
 }
