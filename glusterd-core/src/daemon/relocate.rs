@@ -18,7 +18,7 @@ use crate::model::{NodeId, set_daemon_port};
 use crate::store::transfer::{Records, alive, generation, pools, set_generation, set_members};
 use crate::store::{Generation, GenerationId, Pool};
 use anyhow::{Context, bail, ensure};
-use coord_api::{Coordinator, without_parameters};
+use coord_api::{Coordinator, ErrorKind, without_parameters};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -145,6 +145,13 @@ impl Relocation {
         file: Option<&Path>,
         pool: Option<Uuid>,
     ) -> anyhow::Result<CommandAnswer> {
+        let in_use = without_parameters(&self.settings.coordinator.url);
+        // A job that saves the pool every night would save the same old records for ever.
+        ensure!(
+            url != LOCAL || in_use == LOCAL,
+            "this node uses {in_use}: dump that. The store that it has left is read with \
+             GLUSTERD_COORDINATOR__URL={LOCAL} in the environment"
+        );
         let records = match self.running(url).await? {
             Some(daemon) => Records::from_json(&daemon.dump(pool).await?)?,
             None => {
@@ -225,13 +232,18 @@ impl Relocation {
 
     /// Says in the service that the pool has moved. Nodes that have used the other one know without.
     async fn leave(&self, service: &NamedService<'_>, pool: Pool, left: Generation) {
-        if let Err(error) = set_generation(&*service.store, pool, &left).await {
+        let Err(error) = set_generation(&*service.store, pool, &left).await else { return };
+        // One master of several can only read while the others are stopped.
+        if service.url == LOCAL && error.kind == ErrorKind::PermissionDenied {
             eprintln!(
-                "glusterd: it is not noted in {} that the pool has moved ({error}): see to it that no \
-                 node starts with it",
-                service.url
+                "glusterd: the built-in store keeps its copy: set the new url on all nodes before you start any"
             );
+            return;
         }
+        eprintln!(
+            "glusterd: it is not noted in {} that the pool has moved ({error}): see to it that no node starts with it",
+            service.url
+        );
     }
 
     /// Writes, then compares what is there with what should be. The pool's nodes, and `own`, belong to it there from now on.

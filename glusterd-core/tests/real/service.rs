@@ -333,6 +333,12 @@ fn a_pool_moves() {
         assert_eq!(brick_pids(&sandbox), bricks, "{to}: bricks run on");
         assert_eq!(sandbox.must("system:: uuid get"), id, "{to}");
         assert_eq!(sandbox.sh("cat /mnt/m/file").out, "text\n", "{to}");
+        let saved = sandbox.sh("glusterd coordinator dump local:");
+        assert_eq!(
+            saved.exit == 0,
+            to == "local:",
+            "the store that was left is no backup: {saved:?}"
+        );
         at = to;
     }
 
