@@ -68,13 +68,14 @@ impl Relocation {
         };
         let (pool, kept_text) = (records.pool.0, kept.told());
         let snapshots: Vec<&str> = kept.snapshots.iter().map(SnapshotName::as_str).collect();
+        let returned = &kept.returned;
         let kept: Vec<&str> = kept.volumes.iter().map(VolumeName::as_str).collect();
         Ok(CommandAnswer {
             text: format!(
                 "pool {pool}: {count} records, {changed} of them written to {url}, compared: equal\n{kept_text}{next}"
             ),
             fields: json!({"pool": pool, "records": count, "written": changed, "to": url, "kept": kept,
-                "kept_snapshots": snapshots, "next": next.trim_end()}),
+                "kept_snapshots": snapshots, "returned": returned, "next": next.trim_end()}),
         })
     }
 
@@ -93,7 +94,15 @@ impl Relocation {
             volumes.extend(keep_others(records, files.volumes.values()));
             snapshots = keep_snapshots(records, files.snapshots.values());
         }
-        Ok(KeptAtRestore { volumes, snapshots })
+        let mut returned = Vec::new();
+        // A node that has lost its files knows of no peers, and so of none that has gone.
+        if is_own_pool && (!files.peers.is_empty() || !files.volumes.is_empty()) {
+            let me = noted_node(&machine(&self.settings)).await;
+            let has_gone = |node: &NodeId| !files.peers.contains_key(node) && Some(*node) != me;
+            let gone = records.nodes().into_iter().filter(|(node, _)| has_gone(node));
+            returned.extend(gone.filter_map(|(_, names)| names.into_iter().next()));
+        }
+        Ok(KeptAtRestore { volumes, snapshots, returned })
     }
 
     /// Another node would begin a pool of its own, and set the restored store aside.
@@ -151,10 +160,12 @@ impl Relocation {
     }
 }
 
-/// What stays as it is, whatever the backup says.
+/// What stays as it is, whatever the backup says, and who comes back by it.
 struct KeptAtRestore {
     volumes: BTreeSet<VolumeName>,
     snapshots: BTreeSet<SnapshotName>,
+    /// Names of nodes that were detached since the backup, and are members again.
+    returned: Vec<String>,
 }
 
 impl KeptAtRestore {
@@ -167,6 +178,12 @@ impl KeptAtRestore {
         let snapshots = self.snapshots.iter();
         let snapshots =
             snapshots.map(|name| format!("snapshot {name}: made since the backup; it stays\n"));
-        volumes.chain(snapshots).collect()
+        let returned = self.returned.iter().map(|name| {
+            format!(
+                "node {name}: detached since the backup, and a member again that is known by its address alone; unless it \
+                 is to come back, run 'gluster peer detach {name} force' as soon as the daemons run\n"
+            )
+        });
+        volumes.chain(snapshots).chain(returned).collect()
     }
 }

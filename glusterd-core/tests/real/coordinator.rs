@@ -83,3 +83,18 @@ fn a_backup_of_a_running_pool_comes_back() {
     assert_eq!(arrival::bricks(&field), ran, "bricks run on");
     writer.end(&field.client);
 }
+
+/// It may have been detached because it was stolen.
+#[test]
+fn a_restore_names_the_node_that_it_brings_back() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    assert_eq!(coordinator(&field, 1, "dump local: /run/three.json").exit, 0);
+    field.must(1, "peer detach node3");
+    field.until("the files know", SETTLE, |field| {
+        field.node(1).sh("ls /var/lib/glusterd/peers | wc -l").out == "1\n"
+    });
+    NODES.iter().for_each(|node| field.node(*node).end("TERM"));
+    let restored = coordinator(&field, 1, "restore --replace /run/three.json local:");
+    assert_eq!(restored.out.matches("detached since the backup").count(), 1, "{restored:?}");
+    assert!(restored.out.contains("gluster peer detach node3 force"), "{restored:?}");
+}
