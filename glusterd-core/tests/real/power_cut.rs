@@ -116,6 +116,7 @@ fn power_cuts_lose_nothing_that_was_answered() {
             assert_eq!(mounted.exit, 0, "{after}: {mounted:?}");
         });
         field.each(&NODES, |node| field.start(node));
+        field.await_other_service();
         answered.check(&field, &after);
         println!("{after}: all is there");
     }

@@ -11,6 +11,7 @@ const QUICK: Duration = Duration::from_secs(10);
 fn started() -> Field {
     let field = Field::new(Plan::of(Backend::Local, 3));
     NODES.iter().for_each(|node| field.start(*node));
+    field.await_other_service();
     field
 }
 

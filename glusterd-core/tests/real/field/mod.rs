@@ -266,6 +266,13 @@ impl Field {
         done.out
     }
 
+    /// For tests that expect the built-in store to work as soon as its daemons answer. Coordination bricks take some seconds.
+    pub fn await_other_service(&self) {
+        if self.plan.backend != Backend::Local {
+            self.await_service();
+        }
+    }
+
     /// An external service may still be coming up.
     fn await_service(&self) {
         let probe = "volume set all cluster.server-quorum-ratio 51%";
