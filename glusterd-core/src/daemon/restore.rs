@@ -96,7 +96,7 @@ impl Relocation {
         }
         let mut returned = Vec::new();
         // A node that has lost its files knows of no peers, and so of none that has gone.
-        if is_own_pool && (!files.peers.is_empty() || !files.volumes.is_empty()) {
+        if is_own_pool && (files.others().next().is_some() || !files.volumes.is_empty()) {
             let me = noted_node(&machine(&self.settings)).await;
             let has_gone = |node: &NodeId| !files.peers.contains_key(node) && Some(*node) != me;
             let gone = records.nodes().into_iter().filter(|(node, _)| has_gone(node));
