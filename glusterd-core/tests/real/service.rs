@@ -74,9 +74,12 @@ impl Service {
         assert_eq!(done.exit, 0, "{done:?}");
     }
 
+    /// Returns when the process has ended: until then it holds its ports.
     pub fn kill(&self, sandbox: &Sandbox) {
         let done = sandbox.sh("kill -9 $(cat /run/service.pid)");
         assert_eq!(done.exit, 0, "{done:?}");
+        let has_ended = "test ! -e /proc/$(cat /run/service.pid)";
+        sandbox.until("the end of the service", SETTLE, |sandbox| sandbox.sh(has_ended).exit == 0);
     }
 }
 
