@@ -292,6 +292,7 @@ fn a_copy_of_a_machine_takes_no_part() {
 #[test]
 fn a_copy_that_cannot_look_takes_no_part() {
     let mut pool = formed(3, 82);
+    pool.settle();
     pool.nodes[1].service_faults.registry_away.store(true, Ordering::Relaxed);
     let copy = pool.start_copy(1, "h9");
     let end = Instant::now() + Duration::from_secs(3);

@@ -165,8 +165,10 @@ fn a_master_that_returns_late_changes_nothing() {
     field.must(2, "peer probe node1");
     field.must(2, "volume create a replica 2 node1:/srv/b/a node2:/srv/b/a force");
     field.must(2, "volume start a");
+    field.must(2, "volume set a user.mark both-of-them");
     field.until("the first node keeps the data", SETTLE, |field| {
-        field.node(1).sh("ls /var/lib/glusterd/coordination/local/store.redb").exit == 0
+        let files = "/var/lib/glusterd/coordination/local/{store.redb,snapshot}";
+        field.node(1).sh(&format!("grep -qs both-of-them {files}")).exit == 0
     });
     field.node(2).end("TERM");
     field.node(1).end("TERM");

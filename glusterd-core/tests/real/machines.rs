@@ -41,7 +41,7 @@ fn a_lost_identity_ends_no_brick() {
     }
     // Nothing runs and nothing is noted: the brick's own directory tells.
     sandbox.end("KILL");
-    sandbox.sh(&format!("pkill -9 -x glusterfsd; rm {INFO} {pool_info}"));
+    sandbox.sh(&format!("while pkill -9 -x glusterfsd; do sleep 0.1; done; rm {INFO} {pool_info}"));
     sandbox.start();
     sandbox.until("the brick is started again", SETTLE, |s| online(s, 1));
     assert_eq!(sandbox.must("system:: uuid get"), uuid);

@@ -162,7 +162,7 @@ fn bricks_and_logins_are_the_pools_own() {
         0
     );
     field.kill(1);
-    field.node(1).sh("kill -9 $(pgrep -x glusterfsd)");
+    field.node(1).sh("while pkill -9 -x glusterfsd; do sleep 0.1; done");
     field.start(1);
     field.until("its brick is back", SETTLE, |field| {
         field.node(1).sh("pgrep -x glusterfsd").exit == 0

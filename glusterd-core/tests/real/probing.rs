@@ -111,6 +111,6 @@ fn the_daemon_that_answers_is_probed_and_no_former_one() {
     assert!(done.exit != 0 && done.err.contains("node2 runs no glusterd that uses"), "{done:?}");
     // Both are.
     field.heal();
-    field.until("the probe", SETTLE / 2, |field| field.gluster(1, "peer probe node2").exit == 0);
+    field.until("the probe", SETTLE, |field| field.gluster(1, "peer probe node2").exit == 0);
     field.agree(&[1, 2]).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
 }

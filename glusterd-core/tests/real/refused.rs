@@ -125,7 +125,7 @@ fn a_built_in_store_that_cannot_be_used_keeps_no_brick_down() {
                 end: "rm /var/lib/glusterd/big; mount -o remount,size=1g /var/lib/glusterd",
             },
             State {
-                begin: "kill -9 $(pgrep gluster); sleep 0.5; mount -o remount,ro /var/lib/glusterd",
+                begin: "while pkill -9 gluster; do sleep 0.1; done; mount -o remount,ro /var/lib/glusterd",
                 said: "ead-only file system",
                 end: "mount -o remount,rw /var/lib/glusterd",
             },

@@ -115,6 +115,10 @@ fn forced(pool: &Pool) {
     connected(pool, &[1, 2]);
     mark(pool, 2, "together");
     sees(pool, &[1, 2], "together");
+    pool.until("the second node has a copy", |pool| {
+        let files = "/srv/2/glusterd/coordination/local/{store.redb,snapshot}";
+        pool.0.sh(&format!("grep -qs together {files}")).exit == 0
+    });
     pool.kill(2);
     let sole = coordinator(pool, 2, "force-new-quorum --yes");
     let log = || pool.0.sh("tail -n 60 /srv/[12]/log/glusterd.log").out;

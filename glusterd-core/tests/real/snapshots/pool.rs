@@ -47,14 +47,18 @@ fn a_snapshot_shows_one_moment() {
     let mut last = -1;
     for number in 0..tries {
         field.must(1, &format!("snapshot activate s{number}"));
+        let mut seen = Vec::new();
         for node in NODES {
             let read = "cat /run/gluster/snaps/*/brick*/brick/a; echo; cat /run/gluster/snaps/*/brick*/brick/b";
             let read = field.node(node).sh(read).out;
             let counts: Vec<i64> = read.lines().map(|line| line.parse().unwrap()).collect();
             assert!(counts[0] - counts[1] <= 1 && counts[1] <= counts[0], "node{node}: {counts:?}");
             assert!(counts[0] >= last, "node{node}: {counts:?} after {last}");
-            last = counts[0].max(last);
+            seen.push(counts[0]);
         }
+        // A write that was not yet acknowledged may be on some of the bricks alone.
+        last = *seen.iter().max().unwrap();
+        assert!(seen.iter().all(|count| last - count <= 1), "s{number}: {seen:?}");
         field.must(2, &format!("snapshot delete s{number}"));
     }
     assert!(last > 0);
