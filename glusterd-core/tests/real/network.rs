@@ -167,6 +167,8 @@ fn bricks_and_logins_are_the_pools_own() {
     field.until("its brick is back", SETTLE, |field| {
         field.node(1).sh("pgrep -x glusterfsd").exit == 0
     });
+    // Without names only the coordination service knows where the member is.
+    field.until("the member is seen", SETTLE, |field| field.connected(1) == 1);
     must(field.node(2), &member);
     as_nobody(field.node(1), &user);
     let stranger = format!("{LOGINS}\nassert not shown('10.9.1.2', 'shd/v')");
