@@ -19,6 +19,8 @@ use uuid::Uuid;
 /// The same for every coordination volume: no tool ever sees two of them.
 const VOLUME: Uuid = Uuid::from_u128(0xc007_d1a7_e000_4000_8000_0000_0000_0000);
 const PROGRAM: &str = "/usr/sbin/glusterfsd";
+/// In a node's folder: `HOST:PORT` of every brick, one a line.
+const HOSTS_FILE: &str = "hosts";
 const PROCESSES: [&str; 2] = ["brick", "heal"];
 
 /// One node's part of the service.
@@ -73,15 +75,14 @@ fn own_host(hosts: &[String]) -> Option<usize> {
 }
 
 impl BrickNode {
-    /// This machine's part, if it has one.
+    /// This machine's part, if it has one. A brick keeps the hosts that it was made with, whatever `hosts` says now: the
+    /// other bricks know it by its place among those.
     pub fn of_this_machine(folder: &Path, hosts: &[String]) -> Option<BrickNode> {
-        let at = own_host(hosts)?;
-        Some(BrickNode {
-            folder: folder.to_owned(),
-            hosts: hosts.to_vec(),
-            at,
-            serves_any_port: false,
-        })
+        let made_with = fs::read_to_string(folder.join(HOSTS_FILE)).unwrap_or_default();
+        let made_with: Vec<String> = made_with.lines().map(str::to_owned).collect();
+        let hosts = if made_with.is_empty() { hosts.to_vec() } else { made_with };
+        let at = own_host(&hosts)?;
+        Some(BrickNode { folder: folder.to_owned(), hosts, at, serves_any_port: false })
     }
 
     fn id(&self) -> Uuid {
@@ -108,6 +109,12 @@ impl BrickNode {
             port: port.ok_or_else(|| Error::other("a host without a port"))?,
             serves_any_port: self.serves_any_port,
         };
+        // It is renamed into place, since half a list would name other bricks.
+        let (hosts, new) = (self.folder.join(HOSTS_FILE), self.folder.join("hosts.new"));
+        if !fs::metadata(&hosts).is_ok_and(|file| file.len() > 0) {
+            fs::write(&new, self.hosts.join("\n"))?;
+            fs::rename(new, hosts)?;
+        }
         fs::write(self.folder.join("brick.vol"), volfile::brick(&place))?;
         fs::write(self.folder.join("heal.vol"), volfile::heal_daemon(&self.hosts))?;
         for name in PROCESSES {

@@ -12,11 +12,13 @@
 //! | `connect` | connecting to the volume, or to some of its bricks |
 //! | `each_brick` | asking each brick by itself: is a name free, have two writers tied |
 //! | `driver` | the log's items as files |
+//! | `host_list` | that all users of the service name the same bricks |
 
 mod bricks;
 mod connect;
 mod driver;
 mod each_brick;
+mod host_list;
 mod library;
 mod volfile;
 
@@ -28,6 +30,7 @@ use driver::GfapiDriver;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// The port of a brick whose address names none: outside of those that GlusterFS gives to bricks.
 const PORT: u16 = 24017;
@@ -41,7 +44,10 @@ const FIRST_LOOK: Duration = Duration::from_secs(1);
 
 /// Opens `gfapi://` addresses.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Gfapi;
+pub struct Gfapi {
+    /// For tests: the hosts of an address stand in for the bricks, so they are not compared with the service's own list.
+    pub is_behind_proxies: bool,
+}
 
 fn parse(url: &str) -> Result<ServiceUrl> {
     let url = ServiceUrl::parse(url, PORT)?;
@@ -51,21 +57,29 @@ fn parse(url: &str) -> Result<ServiceUrl> {
     }
 }
 
-/// Tries until the time for connecting is over: bricks that listen may still be starting. An attempt that is under way by
-/// then may take longer, see [`connect::attempt`].
-async fn driver(url: &ServiceUrl, opts: &OpenOpts) -> Result<Arc<GfapiDriver>> {
-    let deadline = tokio::time::Instant::now() + opts.connect_timeout;
+/// Tries until the deadline: bricks that listen may still be starting. An attempt that is under way by then may take longer,
+/// see [`connect::attempt`].
+async fn retried<T, F: Future<Output = Result<T>>>(
+    deadline: Instant,
+    attempt: impl Fn() -> F,
+) -> Result<T> {
     loop {
-        let failure = match connect::attempt(url.hosts.clone()).await {
-            Ok(volume) => return Ok(Arc::new(GfapiDriver::new(volume, url.hosts.clone()))),
-            Err(error) => driver::error_of(&error),
-        };
-        let next = tokio::time::Instant::now() + CONNECT_EVERY;
-        if failure.kind != ErrorKind::Unavailable || next >= deadline {
-            return Err(failure);
+        let done = attempt().await;
+        let next = Instant::now() + CONNECT_EVERY;
+        match done {
+            Err(error) if error.kind == ErrorKind::Unavailable && next < deadline => {
+                tokio::time::sleep_until(next).await;
+            }
+            done => return done,
         }
-        tokio::time::sleep_until(next).await;
     }
+}
+
+async fn driver(url: &ServiceUrl, deadline: Instant) -> Result<Arc<GfapiDriver>> {
+    let connect = || async {
+        connect::attempt(url.hosts.clone()).await.map_err(|error| driver::error_of(&error))
+    };
+    Ok(Arc::new(GfapiDriver::new(retried(deadline, connect).await?, url.hosts.clone())))
 }
 
 #[async_trait]
@@ -77,7 +91,12 @@ impl Backend for Gfapi {
     async fn open(&self, url: &str, opts: OpenOpts) -> Result<Arc<dyn Coordinator>> {
         let url = parse(url)?;
         let namespace = backend_log::shared_name(&url.path)?;
-        backend_log::open(driver(&url, &opts).await?, namespace, &opts).await
+        let deadline = Instant::now() + opts.connect_timeout;
+        let driver = driver(&url, deadline).await?;
+        if !self.is_behind_proxies {
+            retried(deadline, || host_list::check(&*driver, &url.hosts)).await?;
+        }
+        backend_log::open(driver, namespace, &opts).await
     }
 }
 
@@ -89,10 +108,11 @@ impl Backend for Gfapi {
 pub async fn end_session(url: &str, session: coord_api::SessionId) -> Result<()> {
     let (url, opts) = (parse(url)?, OpenOpts::default());
     let namespace = backend_log::shared_name(&url.path)?;
-    backend_log::end_session(driver(&url, &opts).await?, namespace, session, &opts).await
+    let driver = driver(&url, Instant::now() + opts.connect_timeout).await?;
+    backend_log::end_session(driver, namespace, session, &opts).await
 }
 
-/// Keeps the brick of this machine running, if the URL names the machine. Completes once it was started, and after a
+/// Keeps the brick of this machine running, if the URL names the machine or it has a brick already. Completes once it was started, and after a
 /// second at most; the processes outlive this one.
 ///
 /// # Errors

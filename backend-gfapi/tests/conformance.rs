@@ -147,7 +147,7 @@ impl Tcp for Bricks {
             detect: timing.detect,
             connect_timeout: READY,
         };
-        let opened = Gfapi.open(&url(servers, ns), opts).await?;
+        let opened = Gfapi { is_behind_proxies: true }.open(&url(servers, ns), opts).await?;
         self.open.note(ns, &opened);
         Ok(opened)
     }

@@ -32,7 +32,7 @@ fn services() -> Vec<(Login, Box<dyn Backend>)> {
         #[cfg(feature = "zookeeper")]
         (Login::Password, Box::new(backend_zk::ZooKeeper)),
         #[cfg(feature = "gfapi")]
-        (Login::Nothing, Box::new(backend_gfapi::Gfapi)),
+        (Login::Nothing, Box::new(backend_gfapi::Gfapi::default())),
         #[cfg(feature = "arakoon")]
         (Login::Nothing, Box::new(backend_arakoon::Arakoon)),
         #[cfg(feature = "doozer")]

@@ -62,3 +62,37 @@ fn a_pool_lives_on_bricks_of_its_own() {
     assert_eq!(coordination(&field, 3).lines().count(), 2);
     assert!(field.must(1, "volume info v").contains("user.mark: 3"));
 }
+
+/// Two of `node1,node2,node3` need not include one of two of `node1,node2,node4`.
+#[test]
+fn a_line_that_names_other_bricks_is_refused() {
+    let field = Field::pool(Plan::of(Backend::Gluster, 4), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v");
+    let healer = "cat /var/lib/glusterd/coordination/gfapi/heal.vol";
+    let write = |node: usize, hosts: &str| {
+        let url = format!("s|^url = .*|url = \"gfapi://{hosts}\"|");
+        assert_eq!(
+            field.node(node).sh(&format!("sed -i '{url}' /etc/glusterfs/glusterd.toml")).exit,
+            0
+        );
+    };
+    for hosts in ["node1,node2,node4", "node2,node1,node3"] {
+        field.node(1).end("TERM");
+        field.node(1).sh("kill $(cat /var/lib/glusterd/coordination/gfapi/heal.pid)");
+        write(1, hosts);
+        field.start(1);
+        field.until("the first line is named", SETTLE, |field| {
+            let status = field.node(1).sh("glusterd coordinator status 2>&1").out;
+            status.contains("were set up as gfapi://node1:24017,node2:24017,node3:24017")
+        });
+        assert_ne!(field.gluster(1, "volume set v user.mark 1").exit, 0);
+        assert_eq!(field.node(1).sh(healer).out, field.node(2).sh(healer).out);
+        field.must(2, "volume set v user.mark 2");
+    }
+    field.node(1).end("TERM");
+    write(1, "node1,node2,node3");
+    field.start(1);
+    field.until("a change with the first line", SETTLE, |field| {
+        field.gluster(1, "volume set v user.mark 3").exit == 0
+    });
+}
