@@ -1,7 +1,7 @@
 //! This machine with the folders that the settings name.
 
 use crate::boot::Settings;
-use crate::host::{Dirs, Host, RealHost, installed_release, volfile_filters_here};
+use crate::host::{Dirs, Host, RealHost, installed_filters, installed_release};
 use crate::mirror::Mirror;
 use crate::serve::listener::Family;
 
@@ -18,17 +18,5 @@ pub fn machine(settings: &Settings) -> RealHost {
 /// Its files, as the installed release of GlusterFS has them.
 pub async fn installed_mirror(settings: &Settings, host: &dyn Host) -> Mirror {
     let mirror = Mirror::new(settings.workdir.clone(), settings.bind_address.clone());
-    mirror.of_release(installed_release(host).await)
-}
-
-/// What a site has to know that has filters for the volfiles of stock's daemon.
-pub fn filter_warning() -> Option<String> {
-    let filters = volfile_filters_here();
-    (!filters.is_empty()).then(|| {
-        format!(
-            "This daemon does not run filters of volfiles, and writes the volfiles without their changes: {}. Set what \
-             they change with 'gluster volume set', and remove them",
-            filters.join(", ")
-        )
-    })
+    mirror.of_release(installed_release(host).await).with_filters(installed_filters(host).await)
 }

@@ -5,7 +5,6 @@
 //! in the clear, as stock's. The store's connections are encrypted always.
 
 use super::backends::{Login, login_of};
-use super::machine::filter_warning;
 use crate::boot::Settings;
 use crate::host::{certificate_folder_here, is_roots_alone};
 use crate::membership::CallingEnd;
@@ -49,9 +48,9 @@ pub fn calling_end(settings: &Settings) -> anyhow::Result<CallingEnd> {
     Ok(CallingEnd { tls: tls(settings)?, bind_address: settings.bind_address.clone() })
 }
 
-/// Says in the log what anybody may write or read that should be the daemons' own, and which filters are not run.
+/// Says in the log what anybody may write or read that should be the daemons' own.
 pub fn warn(settings: &Settings) {
-    for text in findings(settings).into_iter().chain(filter_warning()) {
+    for text in findings(settings) {
         tracing::warn!("{text}");
     }
 }

@@ -9,6 +9,7 @@ mod dirs;
 mod event;
 pub mod fake;
 mod files;
+mod filters;
 mod fs;
 mod fs_detail;
 mod hooks;
@@ -29,6 +30,7 @@ pub use brick_dir::{
 pub use dirs::{Dirs, LOG_DEFAULT, RUN_DEFAULT, WORK_DEFAULT};
 pub use event::{OperatorEvent, ServiceName};
 pub use files::is_roots_alone;
+pub use filters::VolfileFilters;
 pub use fs::BrickFs;
 pub use fs_detail::FsDetail;
 pub use hooks::{EVENTS as HOOK_EVENTS, GSYNC_CREATE, HookQueue, HookRun, NODE_ARGUMENT, Phase};
@@ -36,8 +38,8 @@ pub use mount_broker::MountBroker;
 pub use process::{Command, Exit, Process, ProcessRef, Signal};
 pub use real::RealHost;
 pub use release::{
-    certificate_folder, certificate_folder_here, found_release, has_rdma, installed_release,
-    library_folder, release_here, volfile_filters_here,
+    certificate_folder, certificate_folder_here, found_release, has_rdma, installed_filters,
+    installed_release, library_folder, release_here,
 };
 pub use snapshot::{PlannedSnapshot, SnapshotDriver, SnapshotSpace, driver_of, plan_snapshot};
 pub use usage::{BrickUsage, ProcessUsage};

@@ -1,13 +1,12 @@
 //! Which GlusterFS is installed, told from the folder of its translators.
 
-use super::Host;
+use super::{Host, VolfileFilters};
 use crate::model::Release;
 use futures_util::FutureExt;
 use std::env::consts::ARCH;
 use std::fs::File;
 use std::future::{Ready, ready};
 use std::io::{self, Read};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::LazyLock;
 
@@ -50,16 +49,10 @@ pub fn release_here() -> Release {
     newest_here().map(|(release, _)| release).unwrap_or_default()
 }
 
-/// The programs through which stock's daemon passes each volfile that it writes.
-pub fn volfile_filters_here() -> Vec<String> {
-    newest_here().map(|(_, folder)| programs_in(&format!("{folder}/filter"))).unwrap_or_default()
-}
-
-fn programs_in(folder: &str) -> Vec<String> {
-    let is_program = |about: std::fs::Metadata| about.is_file() && about.mode() & 0o111 != 0;
-    let paths = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    let programs = paths.filter(|path| path.metadata().is_ok_and(is_program));
-    programs.map(|path| path.display().to_string()).collect()
+/// The site's filters for the installed release.
+pub async fn installed_filters(host: &dyn Host) -> VolfileFilters {
+    let filters = |(_, folder)| VolfileFilters::in_folder(format!("{folder}/filter"));
+    newest_of(host).await.map(filters).unwrap_or_default()
 }
 
 /// Where bricks, mounts and the `gluster` command look for `glusterfs.pem`, `glusterfs.key` and `glusterfs.ca`.

@@ -11,6 +11,7 @@
 use super::note::Note;
 use super::quota;
 use super::text;
+use crate::host::VolfileFilters;
 use crate::model::{BrickRef, Progress, Release, Volume, VolumeName, daemon_port};
 use crate::options::OptionMap;
 use crate::store::{Freshness, View};
@@ -77,6 +78,7 @@ pub struct Mirror {
     bind_address: Option<String>,
     /// Of the programs on this node, for what is loaded.
     pub(super) release: Release,
+    filters: VolfileFilters,
     /// Written, and not flushed yet.
     unsynced: Arc<parking_lot::Mutex<BTreeSet<PathBuf>>>,
     /// Whether the last view could not be written as a whole.
@@ -89,13 +91,23 @@ impl Mirror {
     /// `work`: the working directory; `bind_address`: the daemon's own, if it was given one.
     pub fn new(work: impl Into<PathBuf>, bind_address: Option<String>) -> Mirror {
         let (release, unsynced, note) = (Release::default(), Arc::default(), Arc::default());
-        let is_behind = Arc::default();
-        Mirror { work: work.into(), bind_address, release, unsynced, is_behind, note }
+        let (filters, is_behind) = Default::default();
+        Mirror { work: work.into(), bind_address, release, filters, unsynced, is_behind, note }
     }
 
     /// With this release's programs on the node.
     pub fn of_release(self, release: Release) -> Mirror {
         Mirror { release, ..self }
+    }
+
+    /// With the site's filters for all volfiles.
+    pub fn with_filters(self, filters: VolfileFilters) -> Mirror {
+        Mirror { filters, ..self }
+    }
+
+    /// The text of the volfile at `path` as the site's filters change it. It blocks while they run.
+    pub fn filtered(&self, path: &Path, text: String) -> String {
+        self.filters.apply(path, text)
     }
 
     pub fn workdir(&self) -> String {

@@ -31,9 +31,10 @@ impl Mirror {
             if *name == snapd && !volume.is_started() {
                 continue;
             }
-            let done = disk::put(&dir.join(name), text);
+            let path = dir.join(name);
+            let done = disk::put(&path, self.filtered(&path, text.clone()));
             // What cannot be written is served all the same, and clients have to hear of it.
-            changed |= report.note(&dir.join(name), done).unwrap_or(true);
+            changed |= report.note(&path, done).unwrap_or(true);
         }
         let keep: Names = files.iter().map(|(name, _)| name.clone()).collect();
         let gone = disk::sweep(&dir, &keep, |name| name.ends_with(".vol"));
@@ -49,7 +50,7 @@ impl Mirror {
             let path = self.work.join(service.path());
             let done = if view.volumes.values().any(|volume| service.serves(volume)) {
                 match volgen::service_graph(&view.volumes, service, &facts) {
-                    Ok(graph) => disk::put(&path, graph.text()),
+                    Ok(graph) => disk::put(&path, self.filtered(&path, graph.text())),
                     Err(error) => Err(io::Error::other(error)),
                 }
             } else {

@@ -229,12 +229,13 @@ impl VolfileSource for MirrorSpecs {
         op_version_max: u32,
     ) -> Option<ServedVolfile> {
         let target = self.target(id, self.reader(from).await).await?;
-        if let Some(text) = self.for_former_release(&target, op_version_max) {
-            return Some(ServedVolfile { text: text.into_bytes(), pid_file: None });
-        }
         let (path, pid_file) = self.locate(&target);
-        if let Some(text) = self.mirror.unwritten(&(self.view)(), &target) {
-            return Some(ServedVolfile { text: text.into_bytes(), pid_file });
+        let without_file = self.for_former_release(&target, op_version_max);
+        if let Some(text) = without_file.or_else(|| self.mirror.unwritten(&(self.view)(), &target))
+        {
+            let mirror = self.mirror.clone();
+            let text = tokio::task::spawn_blocking(move || mirror.filtered(path.as_ref(), text));
+            return Some(ServedVolfile { text: text.await.ok()?.into_bytes(), pid_file });
         }
         match self.host.read(&path, VOLFILE_BYTES_MAX).await {
             Ok(text) => Some(ServedVolfile { text, pid_file }),

@@ -2,7 +2,6 @@
 
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::findings::WITH_OWN_CLOCK;
-use super::sandbox::{Kind, Sandbox};
 
 const STOCK: &str = "/usr/sbin/glusterd --pid-file=/run/glusterd.pid";
 
@@ -104,14 +103,4 @@ fn the_status_names_members_their_lag_and_the_pool() {
     field.until("it has caught up", SETTLE, |_| status().matches(", up to date").count() == 3);
     field.node(2).end("TERM");
     field.until("the second is missing", SETTLE, |_| status().contains("node2, disconnected"));
-}
-
-#[test]
-fn filters_of_volfiles_are_named() {
-    let machine = Sandbox::new(Kind::Ours);
-    let put = "set -e; lib=$(dirname $(ls -d /usr/lib/*/glusterfs/*/xlator | tail -1)); mkdir /run/lib; cp -a $lib/. /run/lib; \
-               mount --bind /run/lib $lib; mkdir -p $lib/filter; install -m 755 /bin/true $lib/filter/mine";
-    assert_eq!(machine.sh(put).exit, 0);
-    let done = machine.sh("glusterd check 2>&1");
-    assert!(done.exit != 0 && done.out.contains("/filter/mine"), "{done:?}");
 }

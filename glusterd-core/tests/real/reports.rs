@@ -134,3 +134,20 @@ fn a_quoted_regular_expression_reaches_the_mount() {
         machine.sh("grep -h 'using regex extra-hash-regex' /var/log/glusterfs/mnt-m.log").out;
     assert!(used.contains(r"^(.+)\.tmp$"), "{used}");
 }
+
+/// As in GlusterFS's guide for administrators.
+#[test]
+fn a_filter_changes_the_volfile_that_is_served() {
+    let machine = Sandbox::new(Kind::Ours);
+    let script = r#"set -e
+        lib=$(dirname $(ls -d /usr/lib/*/glusterfs/*/xlator | tail -1))
+        mkdir /run/lib; cp -a $lib/. /run/lib; mount --bind /run/lib $lib; mkdir -p $lib/filter
+        printf '#!/bin/sh\nsed -i "s/option ping-timeout .*/option ping-timeout 17/" $1\n' > $lib/filter/mine
+        chmod +x $lib/filter/mine"#;
+    assert_eq!(machine.sh(script).exit, 0);
+    machine.start();
+    machine.must("volume create v node1:/srv/b/v force");
+    machine.must("volume set v network.ping-timeout 30");
+    assert!(machine.must("system:: getspec v").contains("ping-timeout 17"));
+    assert!(machine.read("/var/lib/glusterd/vols/v/v.tcp-fuse.vol").contains("ping-timeout 17"));
+}

@@ -7,7 +7,7 @@ mod judge;
 
 use super::answer::{CommandAnswer, ToLookAt};
 use super::backends::OpenUrl;
-use super::machine::{filter_warning, installed_mirror};
+use super::machine::installed_mirror;
 use super::peer_machine::{ASKED_AT_ONCE_MAX, machine_of, peer_port};
 use super::security;
 use super::status::service_status;
@@ -49,7 +49,6 @@ pub async fn check(settings: &Settings, open: OpenUrl) -> anyhow::Result<Command
         .collect();
     findings.extend(of_service(settings, open).await);
     findings.extend(security::findings(settings));
-    findings.extend(filter_warning());
     findings.extend(node.findings());
     let mut notes = node.notes();
     notes.push(security::trust(client.here.tls.is_some()).to_owned());
