@@ -68,9 +68,20 @@ pub(super) fn gfproxyd(build: Build<'_>) -> Result<Graph, VolgenError> {
     let server = graph.stack("protocol/server", again.name("server"));
     server.set("transport-type", volume.transport.text());
     set_login(server, volume, &own);
+    if again.options.is_on("config.gfproxyd") {
+        set_certificate_names(server, &again, &own);
+    }
     // A second pass, without the rewrites of client graphs: it overwrites some of them.
     plain(&mut graph, &again);
     Ok(graph)
+}
+
+/// Admits the same certificates as the bricks do. Stock leaves that out, so that any certificate reads a volume's snapshots.
+fn set_certificate_names(server: &mut TranslatorNode, build: &Build<'_>, path: &str) {
+    let names = build.volume.options.value("auth.ssl-allow");
+    if let Some(names) = names.filter(|_| build.options.is_on("server.ssl")) {
+        server.set(format!("auth.login.{path}.ssl-allow"), names);
+    }
 }
 
 pub(super) fn snapd(build: &Build<'_>) -> Result<Graph, VolgenError> {
@@ -88,6 +99,7 @@ pub(super) fn snapd(build: &Build<'_>) -> Result<Graph, VolgenError> {
     }
     set_ssl(server, build);
     set_login(server, volume, &own);
+    set_certificate_names(server, build, &own);
     server_specials(&mut graph, build, &own);
     Ok(graph)
 }

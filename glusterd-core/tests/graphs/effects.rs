@@ -150,3 +150,17 @@ fn every_option_does_what_it_should_and_no_more() {
         .collect();
     assert_eq!(found, listed);
 }
+
+#[test]
+fn every_server_of_a_volume_admits_the_same_certificates() {
+    let mut volume = volume(LAYOUTS[0], 2);
+    for key in ["server.ssl", "features.uss", "config.gfproxyd"] {
+        volume.options.set(key, "on");
+    }
+    volume.options.set("auth.ssl-allow", "a,b");
+    for spec in [Spec::Brick(0), Spec::Snapd, Spec::Gfproxyd] {
+        let text = graph(&volume, spec, &facts()).unwrap().text();
+        let path = text.split("option auth-path ").nth(1).unwrap().lines().next().unwrap();
+        assert!(text.contains(&format!("auth.login.{path}.ssl-allow a,b\n")), "{spec:?}: {text}");
+    }
+}
