@@ -2,7 +2,7 @@
 //!
 //! Host names are looked up in the background, again from time to time, and what was found stays known while
 //! the names cannot be resolved. A member may have addresses that no name of it leads to: each daemon writes
-//! its own ones into the coordination service, and that list is read when an unknown address matters. What anybody on
+//! its own ones into the coordination service, and that list is read when a name has no address or an unknown address matters. What anybody on
 //! the network can have looked up is looked up for few at a time.
 
 use super::registry::registered;
@@ -147,6 +147,10 @@ impl Members {
         loop {
             let peers = views.borrow_and_update().view.peers.clone();
             let is_complete = self.look_up(&self.store.view()).await;
+            if !is_complete {
+                // They cannot be read any more when the coordination service is away.
+                self.read_registered().await;
+            }
             let wait = if is_complete { LOOK_AGAIN } else { RETRY };
             // Most changes are none of the members.
             let changed = views.wait_for(|versioned| versioned.view.peers != peers);

@@ -75,8 +75,7 @@ pub struct MirrorSpecs {
 }
 
 impl MirrorSpecs {
-    /// Whether the asker is on a machine of the pool. In doubt it is: a brick that gets no volfile
-    /// serves nobody.
+    /// Whether the asker is on a machine of the pool. In doubt it is not: a member that is up serves its own bricks.
     async fn is_of_pool(&self, ip: IpAddr) -> bool {
         match (self.address_owner)(ip).await {
             AddressOwner::Member => true,
@@ -85,10 +84,10 @@ impl MirrorSpecs {
                 warn!(
                     %ip,
                     member,
-                    "a volfile with the pool's own login is given to an address that may be this \
+                    "a volfile with the pool's own login is kept from an address that may be this \
                      member's: its host name cannot be resolved here"
                 );
-                true
+                false
             }
         }
     }
@@ -455,9 +454,9 @@ mod tests {
         ] {
             check(&files, id, tcp("10.0.0.9"), None).await;
             check(&files, id, tcp("10.0.0.2"), Some(file)).await;
-            check(&files, id, tcp("10.0.0.3"), Some(file)).await;
+            // Not while a member is looked for, whose address this could be.
+            check(&files, id, tcp("10.0.0.3"), None).await;
             check(&files, id, user("10.0.0.1"), None).await;
-            // Not even while a member is looked for, whose address this could be.
             check(&files, id, user("10.0.0.4"), None).await;
         }
         check(&files, "v1", tcp("10.0.0.9"), Some(client)).await;
