@@ -15,30 +15,25 @@ use futures_util::future::join_all;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Calls into processes that change no configuration and stop nothing.
-const LOOKS: [BrickProc; 6] = [
-    BrickProc::XLATOR_INFO,
-    BrickProc::XLATOR_OP,
-    BrickProc::STATUS,
-    BrickProc::NODE_PROFILE,
-    BrickProc::NODE_STATUS,
-    BrickProc::NODE_BITROT,
-];
+/// Calls into bricks, and into helper daemons, that change no configuration and stop nothing.
+const BRICK_LOOKS: &[BrickProc] = &[BrickProc::XLATOR_INFO, BrickProc::STATUS];
+const SERVICE_LOOKS: &[BrickProc] =
+    &[BrickProc::XLATOR_OP, BrickProc::NODE_STATUS, BrickProc::NODE_BITROT];
 
 impl NodeRequest {
     /// Whether a member may also ask it that is known by its address alone.
     pub fn only_looks(&self) -> bool {
-        let is_look = |procedure: u32, input: &[u8]| {
+        let is_look = |looks: &[BrickProc], procedure: u32, input: &[u8]| {
             // Bricks test their speed by writing a file, wherever they are told to.
             let writes = Dict::decode_or_empty(input).is_ok_and(|input| input.contains("blk-cnt"));
-            LOOKS.contains(&BrickProc(procedure)) && !writes
+            looks.contains(&BrickProc(procedure)) && !writes
         };
         match self {
             NodeRequest::Status(_)
             | NodeRequest::GetMachine
             | NodeRequest::Rebalance(AskRebalance { stop: false, .. }) => true,
-            NodeRequest::BrickOp(call) => is_look(call.procedure, &call.input),
-            NodeRequest::ServiceOp(call) => is_look(call.procedure, &call.input),
+            NodeRequest::BrickOp(call) => is_look(BRICK_LOOKS, call.procedure, &call.input),
+            NodeRequest::ServiceOp(call) => is_look(SERVICE_LOOKS, call.procedure, &call.input),
             _ => false,
         }
     }
@@ -145,6 +140,8 @@ mod tests {
         check(test.into(), false);
         check(brick(BrickProc::TERMINATE).into(), false);
         check(brick(BrickProc::BARRIER).into(), false);
+        check(brick(BrickProc::NODE_STATUS).into(), false);
+        check(service(BrickProc::STATUS).into(), false);
         check(service(BrickProc::XLATOR_OP).into(), true);
         check(service(BrickProc::SVC_DETACH).into(), false);
         check(ChangeIdentity { node: Uuid::nil() }.into(), false);

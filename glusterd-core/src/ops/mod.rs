@@ -44,6 +44,7 @@ mod respond;
 mod response;
 mod roots;
 pub mod scripted;
+mod service_calls;
 mod session_settings;
 mod silence;
 mod snapshot_work;

@@ -332,9 +332,9 @@ impl LocalNode {
         asked: &CallService,
         until: Instant,
     ) -> Result<Dict, Refusal> {
-        let CallService { service, volume, procedure, name, input } = asked;
+        let CallService { service, volume, procedure, name, .. } = asked;
         let volume = VolumeName::parse(volume).ok_or_else(no_such_volume)?;
-        let input = Dict::decode_or_empty(input).unwrap_or_default();
+        let input = asked.checked_input()?;
         let process = self.supervisor.service(service, &volume);
         let call = self.supervisor.call(process, service, BrickProc(*procedure), name, input);
         answer(tokio::time::timeout_at(until, call).await)

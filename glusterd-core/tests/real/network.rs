@@ -452,3 +452,23 @@ fn nobody_writes_the_logs_from_afar() {
         logs("cat").contains("more lines were not written")
     });
 }
+
+/// `volume status V quotad clients`, which the `gluster` command does not send.
+#[test]
+fn a_strangers_question_crashes_no_helper_daemon() {
+    let field = lone();
+    field.must(1, "volume quota v enable");
+    let quotad = || field.node(1).sh("pgrep -f 'volfile-id gluster/quota[d]'").out;
+    field.until("quotad answers", SETTLE, |field| {
+        field.gluster(1, "volume status v quotad mem").out.contains("Arena")
+    });
+    let before = quotad();
+    let ask = "for cmd in 0x2102, 0x2902, 0x2104:
+    to = connect('node1')
+    to.sendall(record(CLI, 27, text(pairs(cmd=cmd, volname='v'))))
+    assert answer(to)
+";
+    must(&field.client, ask);
+    assert!(field.must(1, "volume status v quotad mem").contains("Arena"));
+    assert_eq!(quotad(), before);
+}

@@ -1,0 +1,71 @@
+//! Which calls a helper daemon may get. GlusterFS's processes believe their caller, and crash on a call that is meant for
+//! another kind of process; stock leaves the check to the `gluster` command, which a stranger does not use.
+//!
+//! Facts: glusterfsd/src/glusterfsd-mgmt.c `glusterfs_handle_node_status`; cli/src/cli-cmd-parser.c, `volume status` (v10.3).
+
+use super::request::CallService;
+use crate::model::Refusal;
+use crate::rpc::Dict;
+use crate::rpc::brick::BrickProc;
+use crate::supervise::{SCRUB, SELF_HEAL, SERVICES};
+
+/// The bits of a status request's `cmd` that say what is to be shown, and two of their values.
+const FORM: u32 = 0xff;
+const CLIENTS: u32 = 0x2;
+const INODES: u32 = 0x4;
+
+impl CallService {
+    /// The dictionary for the process.
+    ///
+    /// # Errors
+    /// The call is not for this service.
+    pub(super) fn checked_input(&self) -> Result<Dict, Refusal> {
+        let mut input = Dict::decode_or_empty(&self.input).unwrap_or_default();
+        let is_for_service = match BrickProc(self.procedure) {
+            BrickProc::XLATOR_OP => self.service == SELF_HEAL.name,
+            BrickProc::NODE_BITROT => self.service == SCRUB.name,
+            BrickProc::XLATOR_DEFRAG => self.service == "rebalance",
+            BrickProc::NODE_STATUS => {
+                let flags = input.int("cmd").and_then(|asked| self.status_flags(asked));
+                flags.inspect(|flags| input.set_int("cmd", *flags)).is_some()
+            }
+            _ => false,
+        };
+        let refusal = || Refusal::staged(format!("{} cannot be asked that", self.service));
+        is_for_service.then_some(input).ok_or_else(refusal)
+    }
+
+    /// The form that was asked for, of this service and no other; `None` if it cannot show that.
+    fn status_flags(&self, asked: u32) -> Option<u32> {
+        let kind = SERVICES.into_iter().find(|kind| kind.name == self.service)?;
+        match asked & FORM {
+            CLIENTS => None,
+            INODES if kind.name != SELF_HEAL.name => None,
+            form => Some(form | kind.status_flag),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_service_gets_only_what_it_can_answer() {
+        let passed = |service: &str, procedure: BrickProc, cmd: &str| {
+            let input = [("cmd", cmd)].into_iter().collect::<Dict>().encode();
+            let (service, volume, name) = (service.into(), "v".into(), String::new());
+            let call = CallService { service, volume, procedure: procedure.0, name, input };
+            call.checked_input().ok().and_then(|input| input.int::<u32>("cmd"))
+        };
+        let status = |service, cmd: u32| passed(service, BrickProc::NODE_STATUS, &cmd.to_string());
+        assert_eq!(status("quotad", 0x2001), Some(0x2001));
+        assert_eq!(status("quotad", 0x2901), Some(0x2001), "the flag of NFS is dropped");
+        assert_eq!(status("quotad", 0x2102), None);
+        assert_eq!(status("quotad", 0x2004), None);
+        assert_eq!(status("glustershd", 0x1004), Some(0x1004));
+        assert_eq!(passed("glustershd", BrickProc::STATUS, "2"), None);
+        assert_eq!(passed("glustershd", BrickProc::XLATOR_OP, "2"), Some(2));
+        assert_eq!(passed("quotad", BrickProc::XLATOR_OP, "2"), None);
+    }
+}
