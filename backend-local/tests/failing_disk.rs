@@ -237,3 +237,82 @@ async fn a_node_with_a_damaged_store_uses_that_of_the_others() {
     membership.shut_down().await;
     memberships[0].shut_down().await;
 }
+
+/// Three masters, of which one has a disk of its own.
+async fn three_with_a_disk(dir: &Path, own: usize) -> (Vec<StoreMembership>, Disk) {
+    let (port, disk) = (free_port(), Disk::mount(dir.join(format!("n{}", own + 1))));
+    let mut memberships: Vec<StoreMembership> = Vec::new();
+    for n in 1..=3 {
+        let membership = opened(&impatient(dir, n, port)).await;
+        if let Some(first) = memberships.first() {
+            invited(first, &membership, n).await;
+        }
+        memberships.push(membership);
+        members(&memberships[0], n.into()).await;
+    }
+    masters(&memberships[0], 3).await;
+    put(&memberships[own].handle(), "before").await;
+    (memberships, disk)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_second_store_is_founded_below_a_disk_that_is_being_repaired() {
+    let dir = tempfile::tempdir().unwrap();
+    let (memberships, disk) = three_with_a_disk(dir.path(), 0).await;
+    // The folder is empty by the time the member finds that its disk fails.
+    let device = format!("$(losetup -nO NAME -j {})", disk.0.with_extension("img").display());
+    let fail = format!("echo test > /sys/fs/ext4/$(basename {device})/trigger_fs_error");
+    run(&format!("umount -l {} && {fail}", disk.0.display()));
+    put(&memberships[1].handle(), "meanwhile").await;
+    let deadline = Instant::now() + SOON;
+    while !memberships[0].problem().is_some_and(|it| it.why.contains("Mount that disk again")) {
+        assert!(Instant::now() < deadline, "{:?}", memberships[0].problem());
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    assert!(!disk.0.join("store.redb").exists());
+    disk.repair();
+    sees(&memberships[0], "meanwhile").await;
+    for membership in memberships {
+        membership.shut_down().await;
+    }
+}
+
+async fn a_full_disk_holds_up_nobody(full: usize) {
+    let dir = tempfile::tempdir().unwrap();
+    let (memberships, disk) = three_with_a_disk(dir.path(), full).await;
+    let filler = disk.0.join("filler").display().to_string();
+    run(&format!(
+        "! cat /dev/zero > {filler} 2> /dev/null; sync; ! cat /dev/zero >> {filler} 2> /dev/null"
+    ));
+    // More than the log has room for.
+    let (other, large) = (memberships[(full + 1) % 3].handle(), vec![7; 200_000]);
+    let mut deadline = Instant::now() + SOON;
+    let mut written = 0;
+    while written < 40 {
+        let change = coord_api::Txn::new().put(&memberships::key("large"), large.clone());
+        match other.txn(change).await {
+            Ok(_) => (written, deadline) = (written + 1, Instant::now() + SOON),
+            Err(error) => {
+                assert!(Instant::now() < deadline, "after {written} changes: {error}");
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        }
+    }
+    put(&other, "meanwhile").await;
+    sees(&memberships[full], "meanwhile").await;
+    std::fs::remove_file(filler).unwrap();
+    keeps_data_again(&memberships[full]).await;
+    for membership in memberships {
+        membership.shut_down().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_with_a_full_disk_holds_up_nobody() {
+    a_full_disk_holds_up_nobody(0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_with_a_full_disk_goes_on_with_the_others() {
+    a_full_disk_holds_up_nobody(1).await;
+}

@@ -66,7 +66,8 @@ impl StoreDirectory {
     /// # Errors
     /// The file system's if not.
     pub fn check(&self) -> io::Result<()> {
-        replace_file(&self.dir, "probe", b"")?;
+        // An empty file takes no room.
+        replace_file(&self.dir, "probe", &[0; 4096])?;
         remove_if_there(&self.dir.join("probe"))
     }
 

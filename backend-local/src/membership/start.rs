@@ -135,6 +135,9 @@ pub async fn start_master_if_usable(
         Err(error) if matches!(error.kind, ErrorKind::Corrupt | ErrorKind::Incompatible) => {
             Ok(Err(error.detail.as_deref().unwrap_or_default().to_owned()))
         }
+        Err(error) if error.kind == ErrorKind::StorageFull => {
+            Ok(Err(format!("the disk under {} is full", config.dir.display())))
+        }
         Err(error) => Err(error),
     }
 }

@@ -126,9 +126,8 @@ impl LocalStore {
         }
     }
 
-    /// Completes with `true` when the directory has to be opened again: the cluster has ended for this node, or the
-    /// disk fails while other nodes have the data. `false`: the store was shut down.
-    pub(super) fn is_outdated(&self) -> impl Future<Output = bool> + Send + use<> {
+    /// Completes when the directory has to be opened again. `None`: the store was shut down.
+    pub(super) fn outdated(&self) -> impl Future<Output = Option<ReopenReason>> + Send + use<> {
         let stopped = self.access().stopped();
         let reopen = self.dial().map(|dial| dial.cluster_end.reopen().clone());
         let member = match &self.route {
@@ -152,12 +151,21 @@ impl LocalStore {
         };
         async move {
             tokio::select! {
-                () = stopped.cancelled() => false,
-                () = ended => true,
-                () = failed => true,
+                () = stopped.cancelled() => None,
+                () = ended => Some(ReopenReason::ClusterEnded),
+                () = failed => Some(ReopenReason::DiskFailed),
             }
         }
     }
+}
+
+/// Why a store that runs is closed, and its directory opened again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReopenReason {
+    /// The cluster has ended for this node.
+    ClusterEnded,
+    /// The disk fails, and other nodes have the data.
+    DiskFailed,
 }
 
 /// For tests.

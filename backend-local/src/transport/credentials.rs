@@ -208,7 +208,10 @@ impl TlsConfigs {
         let present = present.transpose().map_err(|error| corrupt(&error))?;
         let chain: Vec<_> = certificates.chain.iter().cloned().map(CertificateDer::from).collect();
         if chain.first().and_then(PublicKey::of_certificate) != Some(key.public()) {
-            return Err(corrupt(&"they belong to another node's key"));
+            return Err(corrupt(
+                &"they belong to another node's key. If this node's key is lost, stop glusterd, move the folder away, \
+                 start it, and run 'gluster peer probe' for this node on another one",
+            ));
         }
         let own = CertifiedKey::from_der(chain, key.private_der(), &PROVIDER);
         let own = Arc::new(own.map_err(|error| corrupt(&error))?);

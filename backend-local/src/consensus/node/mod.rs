@@ -6,6 +6,7 @@
 
 mod early_election;
 mod expiry;
+mod full_disk;
 mod health;
 mod joint_configuration;
 mod membership;
@@ -93,6 +94,7 @@ impl RaftNode {
         let built = built.map_err(|_| Error::none(ErrorKind::Internal)).flatten();
         let node = Arc::new(built.map_err(|error| with_remedy(error, config))?);
         *node.runtime.lock() = Some(runtime);
+        node.spawn(full_disk::run(Arc::downgrade(&node), config.dir.clone()));
         let starting = node.clone();
         let started = handle.spawn(async move { starting.start().await }).await;
         started.map_err(|_| Error::none(ErrorKind::Internal)).flatten()?;

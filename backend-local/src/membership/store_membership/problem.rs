@@ -2,7 +2,8 @@
 
 use super::StoreMembership;
 use crate::membership::pool_file::PoolFile;
-use coord_api::{Coordinator, Error, ErrorKind, Health};
+use crate::transport::client::NO_MASTER;
+use coord_api::{Coordinator, Error, Health};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreProblem {
@@ -34,7 +35,7 @@ impl StoreMembership {
         }
         let pool = PoolFile::read(dir).ok().flatten();
         // If other masters do not answer, nothing is wrong with the directory.
-        let is_own = |error: &Error| error.kind != ErrorKind::Unavailable || pool.is_none();
+        let is_own = |error: &Error| error.detail.as_deref() != Some(NO_MASTER) || pool.is_none();
         if let Some(error) = self.0.failure.lock().clone().filter(is_own) {
             let why = error.detail.as_deref().map_or_else(|| error.kind.to_string(), str::to_owned);
             return own(format!("the store in {} cannot be used: {why}", dir.display()));

@@ -4,8 +4,9 @@
 use super::{MembershipCore, StoreMembership};
 use crate::membership::config::{KnownMasters, LocalConfig};
 use crate::membership::open::{finish_exchange, is_alone};
-use crate::membership::store::LocalStore;
-use coord_api::{ErrorKind, Result};
+use crate::membership::pool_file::PoolFile;
+use crate::membership::store::{LocalStore, ReopenReason};
+use coord_api::{Error, ErrorKind, Result};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -29,8 +30,8 @@ impl StoreMembership {
     /// Puts this store behind the handle, until it is outdated.
     async fn attach(&self, current: &mut Option<LocalStore>, store: LocalStore) -> Result<()> {
         self.0.coordinator.attach(store.handle()).await?;
-        let (stopped, is_outdated) = (store.access().stopped(), store.is_outdated());
-        tokio::spawn(replace_when_outdated(Arc::downgrade(&self.0), stopped, is_outdated));
+        let (stopped, outdated) = (store.access().stopped(), store.outdated());
+        tokio::spawn(replace_when_outdated(Arc::downgrade(&self.0), stopped, outdated));
         *current = Some(store);
         Ok(())
     }
@@ -53,15 +54,31 @@ impl StoreMembership {
 
     /// Opens whatever the directory holds by then, until that works.
     pub(super) fn keep_opening(&self) {
-        self.keep_opening_with(None);
+        self.keep_opening_with(None, false);
     }
 
-    fn keep_opening_with(&self, last_seen: Option<KnownMasters>) {
-        tokio::spawn(open_until_it_works(Arc::downgrade(&self.0), last_seen));
+    fn keep_opening_with(&self, last_seen: Option<KnownMasters>, expects_pool: bool) {
+        tokio::spawn(open_until_it_works(Arc::downgrade(&self.0), last_seen, expects_pool));
     }
 }
 
-async fn open_until_it_works(membership: Weak<MembershipCore>, last_seen: Option<KnownMasters>) {
+/// A failed disk is unmounted to be repaired. In the empty folder below it a second store would be founded.
+fn check_pool_is_there(config: LocalConfig) -> Result<LocalConfig> {
+    match PoolFile::read(&config.dir) {
+        Ok(None) => Err(Error::none(ErrorKind::Corrupt).because(
+            "its files have gone after its disk failed. Mount that disk again; if it is lost, restart glusterd, and \
+             run 'gluster peer probe' for this node on another one",
+        )),
+        _ => Ok(config),
+    }
+}
+
+/// `expects_pool`: no store is founded.
+async fn open_until_it_works(
+    membership: Weak<MembershipCore>,
+    last_seen: Option<KnownMasters>,
+    expects_pool: bool,
+) {
     let current = || membership.upgrade().map(StoreMembership);
     let mut logged = current().and_then(|this| Some(this.0.failure.lock().as_ref()?.kind.clone()));
     loop {
@@ -71,6 +88,7 @@ async fn open_until_it_works(membership: Weak<MembershipCore>, last_seen: Option
             return;
         };
         let config = config.map(|config| LocalConfig { last_seen: last_seen.clone(), ..config });
+        let config = if expects_pool { config.and_then(check_pool_is_there) } else { config };
         let opened = match config {
             Ok(config) => tokio::select! {
                 opened = LocalStore::open(&config) => opened,
@@ -108,11 +126,9 @@ async fn open_until_it_works(membership: Weak<MembershipCore>, last_seen: Option
 async fn replace_when_outdated(
     membership: Weak<MembershipCore>,
     stopped: CancellationToken,
-    is_outdated: impl Future<Output = bool> + Send,
+    outdated: impl Future<Output = Option<ReopenReason>> + Send,
 ) {
-    if !is_outdated.await {
-        return;
-    }
+    let Some(reason) = outdated.await else { return };
     let Some(this) = membership.upgrade().map(StoreMembership) else { return };
     let mut current = this.0.store.lock().await;
     if stopped.is_cancelled() {
@@ -124,5 +140,5 @@ async fn replace_when_outdated(
     if let Some(store) = current.take() {
         store.shut_down().await;
     }
-    this.keep_opening_with(last_seen);
+    this.keep_opening_with(last_seen, reason == ReopenReason::DiskFailed);
 }

@@ -25,6 +25,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+/// The detail of the error when no master was reached in time.
+pub const NO_MASTER: &str = "no master answers";
+
 /// How long one attempt to connect may take.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause before the next master is tried while the attempts before are not decided.
@@ -161,7 +164,7 @@ impl MasterClient {
         };
         match tokio::time::timeout_at(deadline.into(), found).await {
             Ok(found) => found,
-            Err(_) => Err(Error::none(ErrorKind::Unavailable).because("no master answers")),
+            Err(_) => Err(Error::none(ErrorKind::Unavailable).because(NO_MASTER)),
         }
     }
 
