@@ -81,6 +81,10 @@ pub enum Symptom {
         why: String,
         remedy: String,
     },
+    /// The disk of the working directory cannot be written. `why` ends a sentence about it.
+    WorkdirUnusable {
+        why: String,
+    },
     /// Of a later build.
     #[serde(other)]
     Other,
@@ -103,6 +107,7 @@ pub const CERTIFICATE_DAYS: i64 = 30;
 pub fn report(own: OwnState<'_>) -> NodeReport {
     let mut symptoms: Vec<Symptom> =
         own.dead.iter().filter_map(|dead| down(own.view, dead)).collect();
+    symptoms.extend(own.sample.workdir_trouble.clone().map(|why| Symptom::WorkdirUnusable { why }));
     for key in &own.sample.silent {
         let named = named(own.view, key);
         symptoms.extend(named.map(|(volume, brick)| Symptom::BrickSilent { volume, brick }));

@@ -51,10 +51,11 @@ pub struct LateSnapshot {
 pub fn findings(facts: PoolFacts<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     found.extend(facts.view.others().filter_map(|peer| node_away(facts.view, peer)));
+    let median_s = median_clock_s(facts.reports);
     for (node, report) in facts.reports {
         let name = name_of(facts.view, *node);
         found.extend(report.symptoms.iter().filter_map(|symptom| of_symptom(&name, symptom)));
-        found.extend(clock_apart(&name, report));
+        found.extend(clock_apart(&name, report.clock_ahead_s.saturating_sub(median_s)));
     }
     found.extend(facts.without_key.iter().map(|it| it.finding(&name_of(facts.view, it.node))));
     found.extend(match facts.built_in_store {
@@ -130,6 +131,7 @@ fn of_symptom(node: &str, symptom: &Symptom) -> Option<Finding> {
             let code = "replication-trouble";
             of_volume(volume, finding(code, Severity::Error, &about, reason, remedy.clone()))
         }
+        Symptom::WorkdirUnusable { why } => workdir_unusable(node, why),
         Symptom::Other => return None,
     })
 }
@@ -240,6 +242,17 @@ fn mount_lacks(volume: &str, brick: &str, machines: u32) -> Finding {
     of_volume(volume, finding("client-lacks-brick", Severity::Warning, brick, reason, remedy))
 }
 
+fn workdir_unusable(node: &str, why: &str) -> Finding {
+    let reason = format!(
+        "The disk of glusterd's working directory on {node} {why}: its files fall behind, and it cannot be a master \
+         of the built-in store"
+    );
+    let remedy = format!(
+        "Make room on {node}, or repair the disk ('dmesg'); glusterd goes on by itself then"
+    );
+    finding("workdir-unusable", Severity::Error, node, reason, remedy)
+}
+
 fn certificate_ends(node: &str, file: &str, days: i64) -> Finding {
     let severity = if days < ERROR_DAYS { Severity::Error } else { Severity::Warning };
     let reason = match days {
@@ -250,8 +263,16 @@ fn certificate_ends(node: &str, file: &str, days: i64) -> Finding {
     finding("certificate-ends", severity, &format!("{file} on {node}"), reason, remedy)
 }
 
-fn clock_apart(name: &str, report: &NodeReport) -> Option<Finding> {
-    let seconds = report.clock_ahead_s;
+/// The clock that most nodes agree with, against that of the elected node; of two in the middle the one nearer to that.
+fn median_clock_s(reports: &BTreeMap<NodeId, NodeReport>) -> i64 {
+    let mut ahead: Vec<i64> = reports.values().map(|report| report.clock_ahead_s).collect();
+    ahead.sort_unstable();
+    let middle = [ahead.len().saturating_sub(1) / 2, ahead.len() / 2].map(|at| ahead.get(at));
+    middle.into_iter().flatten().copied().min_by_key(|ahead| ahead.unsigned_abs()).unwrap_or(0)
+}
+
+/// `seconds`: how far the node's clock is ahead.
+fn clock_apart(name: &str, seconds: i64) -> Option<Finding> {
     if seconds.unsigned_abs() <= CLOCK_AHEAD_MAX_S {
         return None;
     }
@@ -450,6 +471,14 @@ mod tests {
             ("replication-trouble", "v h::s on this node"),
         ];
         check(&view(vec![]), &reports, &want);
+    }
+
+    #[test]
+    fn the_elected_node_is_named_when_its_clock_is_the_odd_one() {
+        let behind = |clock_ahead_s| NodeReport { clock_ahead_s, ..report(&[]) };
+        let third = NodeId(uuid::Uuid::from_u128(33));
+        let reports = [(ME, behind(0)), (OTHER, behind(-600)), (third, behind(-601))];
+        check(&view(vec![]), &reports, &[("clock-apart", "this node")]);
     }
 
     #[test]

@@ -27,6 +27,10 @@ const SIDE_BY_SIDE: usize = 8;
 /// More files to heal than this are not counted.
 const TO_HEAL_MAX: usize = 100_000;
 
+/// With less room the working directory counts as full.
+const WORKDIR_BYTES_MIN: u64 = 1 << 20;
+const WORKDIR_INODES_MIN: u64 = 20;
+
 const CERTIFICATE_BYTES_MAX: u64 = 1 << 20;
 const DAY_S: i64 = 24 * 60 * 60;
 
@@ -46,6 +50,8 @@ pub struct NodeSample {
     pub processes: BTreeMap<i32, ProcessUsage>,
     /// Certificates that are in use, and for how many days they are valid yet.
     pub certificates: Vec<(String, i64)>,
+    /// Why nothing can be written in the working directory, as the end of a sentence about its disk.
+    pub workdir_trouble: Option<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -73,7 +79,15 @@ type PendingAnswers = BTreeMap<BrickKey, PendingAnswer>;
 struct PendingAnswer {
     /// How often the brick had been given another disk. The answer of a former one may never come.
     resets: u64,
-    usage: JoinHandle<io::Result<BrickUsage>>,
+    usage: UsageLook,
+}
+
+type UsageLook = JoinHandle<io::Result<BrickUsage>>;
+
+/// Whether the working directory lacks room for a change.
+fn is_full(usage: &BrickUsage) -> bool {
+    usage.total_bytes > 0 && usage.free_bytes < WORKDIR_BYTES_MIN
+        || usage.total_inodes > 0 && usage.free_inodes < WORKDIR_INODES_MIN
 }
 
 impl Sampler {
@@ -100,7 +114,7 @@ impl Sampler {
     /// Until the daemon ends.
     pub async fn run(self: Arc<Sampler>) {
         let mut changes = self.supervisor.changes();
-        let mut asked = PendingAnswers::new();
+        let (mut asked, mut workdir) = (PendingAnswers::new(), None);
         loop {
             changes.mark_unchanged();
             let view = self.store.view();
@@ -113,8 +127,17 @@ impl Sampler {
                 bricks.iter().filter(|(key, now)| self.trends.heal_grows(key, now.to_heal));
             let heal_grows = growing.map(|(key, _)| key.clone()).collect();
             let (tasks, workers) = (self.tasks(&view).await, self.workers(&view).await);
-            let sample =
-                NodeSample { bricks, silent, heal_grows, tasks, workers, processes, certificates };
+            let workdir_trouble = self.workdir_trouble(&mut workdir).await;
+            let sample = NodeSample {
+                bricks,
+                silent,
+                heal_grows,
+                tasks,
+                workers,
+                processes,
+                certificates,
+                workdir_trouble,
+            };
             self.latest.send_replace(Arc::new(sample));
             tokio::select! {
                 () = sleep(INTERVAL) => {}
@@ -137,7 +160,7 @@ impl Sampler {
         for some in keys.chunks(SIDE_BY_SIDE) {
             for (key, resets) in some {
                 if asked.get(key).is_none_or(|pending| pending.resets != *resets) {
-                    let pending = PendingAnswer { resets: *resets, usage: self.ask(key) };
+                    let pending = PendingAnswer { resets: *resets, usage: self.ask(&key.path) };
                     asked.insert(key.clone(), pending);
                 }
             }
@@ -157,8 +180,23 @@ impl Sampler {
         (found, silent)
     }
 
-    fn ask(&self, key: &BrickKey) -> JoinHandle<io::Result<BrickUsage>> {
-        let (host, path) = (self.host.clone(), key.path.clone());
+    /// `pending`: an earlier look that has no answer yet.
+    async fn workdir_trouble(&self, pending: &mut Option<UsageLook>) -> Option<String> {
+        let mut look = pending.take().unwrap_or_else(|| self.ask(&self.host.dirs().work));
+        let Ok(answer) = timeout(ANSWER_TIMEOUT, &mut look).await else {
+            *pending = Some(look);
+            return Some("does not answer".to_owned());
+        };
+        match answer.ok()? {
+            Ok(usage) if usage.is_read_only => Some("is read-only".to_owned()),
+            Ok(usage) => is_full(&usage).then(|| "is full".to_owned()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            Err(error) => Some(format!("fails: {error}")),
+        }
+    }
+
+    fn ask(&self, path: &str) -> UsageLook {
+        let (host, path) = (self.host.clone(), path.to_owned());
         tokio::spawn(async move { host.brick_usage(&path, TO_HEAL_MAX).await })
     }
 

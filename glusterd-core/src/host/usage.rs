@@ -24,6 +24,7 @@ pub struct BrickUsage {
     pub free_inodes: u64,
     /// Files of which another brick lacks something, counted up to a limit.
     pub to_heal: u64,
+    pub is_read_only: bool,
 }
 
 /// A process since it has begun.
@@ -54,6 +55,7 @@ pub(super) fn brick_usage(path: &str, to_heal_max: usize) -> io::Result<BrickUsa
         total_inodes: space.f_files,
         free_inodes: space.f_ffree,
         to_heal,
+        is_read_only: space.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY),
     })
 }
 

@@ -188,3 +188,27 @@ fn a_backlog_that_grows_is_named_until_it_is_healed() {
     sandbox.must("volume start v force");
     is_well_once_healed(&sandbox);
 }
+
+#[test]
+fn a_leader_with_a_full_disk_is_named_and_holds_up_nobody() {
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    let work = "/var/lib/glusterd";
+    let small = format!(
+        "cp -a {work} /run/w && mount -t tmpfs -o size=16m tmpfs {work} && cp -a /run/w/. {work}"
+    );
+    assert_eq!(field.node(1).sh(&small).exit, 0);
+    (1..=3).for_each(|node| field.start(node));
+    field.must(1, "peer probe node2");
+    field.must(1, "peer probe node3");
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v");
+    finds(field.node(2), &[], 0);
+    field.node(1).sh(&format!("cat /dev/zero > {work}/filler"));
+    for mark in 0..30 {
+        field.until("a change", SETTLE, |field| {
+            field.gluster(2, &format!("volume set v user.mark {mark}")).exit == 0
+        });
+    }
+    finds(field.node(2), &["workdir-unusable"], 2);
+    assert_eq!(field.node(1).sh(&format!("rm {work}/filler")).exit, 0);
+    finds(field.node(2), &[], 0);
+}
