@@ -98,6 +98,13 @@ impl Leadership {
         txn.unchanged(&self.candidate)
     }
 
+    /// Lets the next one lead (E6). The session stands no more, until it calls [`Leadership::win`] again.
+    /// # Errors
+    /// Those of [`Session::txn`]; it may still lead.
+    pub async fn resign(&self) -> Result<()> {
+        self.session.txn(self.guard(Txn::new().delete(&self.candidate.key))).await.map(drop)
+    }
+
     /// Completes when the session leads no more, as soon as this node can know it (E5, E6).
     pub async fn lost(&self) {
         let (mut changes, mut state) = (self.candidates.follow(), self.session.state());

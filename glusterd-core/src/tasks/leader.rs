@@ -16,7 +16,7 @@ use coord_api::{Health, Leadership, Session};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// Between two attempts to stand, and after a change that was not made.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -24,6 +24,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const TRIM_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// Longest wait for a view that shows a change of our own.
 const OWN_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a node with a stale view stays the leader.
+const STALE_LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Records in one change, well below the limits of every coordinator.
 const EDITS_MAX: usize = 20;
 
@@ -50,6 +52,7 @@ pub async fn lead_upkeep(
         match Leadership::win(store.coordinator(), &session, &election).await {
             Ok(leadership) => tokio::select! {
                 () = leadership.lost() => {}
+                () = stays_stale(&store) => give_way(&store, &leadership).await,
                 () = rewrite_volumes(&store, &leadership) => return,
                 () = judge_health(&store, &*host, &leadership, &observed, own_store.as_deref()) => {}
                 () = observed.split_brain.run(&*host) => {}
@@ -64,6 +67,37 @@ pub async fn lead_upkeep(
                 sleep(RETRY_DELAY).await;
             }
         }
+    }
+}
+
+/// Completes when this node's view has been stale for a while: it waits for an administrator's decision, for example.
+async fn stays_stale(store: &Store) {
+    let mut views = store.subscribe();
+    while views.wait_for(|now| !is_current(now)).await.is_ok() {
+        if timeout(STALE_LEADER_TIMEOUT, views.wait_for(is_current)).await.is_err() {
+            return;
+        }
+    }
+    std::future::pending().await
+}
+
+fn is_current(versioned: &VersionedView) -> bool {
+    versioned.view.freshness == Freshness::Current
+}
+
+/// A leader with a stale view does no upkeep, and would keep all others from it. Returns when the view is current again.
+async fn give_way(store: &Store, leadership: &Leadership) {
+    let resign = async {
+        while let Err(error) = leadership.resign().await {
+            tracing::debug!(%error, "this node has not given up the pool's upkeep yet");
+            sleep(RETRY_DELAY).await;
+        }
+        std::future::pending().await
+    };
+    let mut views = store.subscribe();
+    tokio::select! {
+        _ = views.wait_for(is_current) => {}
+        () = resign => {}
     }
 }
 
