@@ -1,7 +1,7 @@
 //! This node's files against the coordination service, record by record, after another daemon or an
 //! administrator has changed the files: what is taken over, and what somebody has to decide.
 
-use super::reconcile::{Sides, Verdict, judge, taken_options, taken_volume};
+use super::reconcile::{Sides, Verdict, has_missed_limits, judge, taken_options, taken_volume};
 use crate::boot::Side;
 use crate::mirror::{Changed, ChangedBesideInfo, Changes, options_state, text, volume_state};
 use crate::model::{FileState, Global, OP_VERSION_MAX, Status, Volume, VolumeId, VolumeName};
@@ -84,6 +84,9 @@ impl Comparison<'_> {
         Ok(match judge(sides, |state| view.deleted.has(VolumeId(state.id))) {
             // Somebody may have removed the folders by hand.
             Verdict::Delete if self.files.volumes.is_empty() => Verdict::Undecided,
+            Verdict::Take if files.zip(there).is_some_and(|(a, b)| has_missed_limits(a, b)) => {
+                Verdict::Undecided
+            }
             verdict => verdict,
         })
     }
@@ -194,7 +197,8 @@ impl Comparison<'_> {
 }
 
 const DETACHED: &str = "this node's files name none of its peers any more: another glusterd has \
-                        detached them. Volumes that they do not have stay in any case";
+                        detached them. Volumes that they do not have stay in any case, and this node is a \
+                        member of their pool until it is detached again";
 
 /// What makes the service's state of a volume later than the `files`, so that no node takes them up again.
 pub(super) fn as_service(

@@ -75,6 +75,17 @@ fn is_contained(now: FileState, was: Option<FileState>, taken: Option<FileState>
     taken.digest == now.digest || (!has_seen_it && now.version <= taken.version)
 }
 
+/// Whether the files' limits of quota cannot have come from those in the service. They have a version of their own: the
+/// volume's stays as it is, so it does not show that a node was away when limits were changed.
+pub fn has_missed_limits(files: &Volume, there: &Volume) -> bool {
+    let is_same_list = (files.id, files.quota_version) == (there.id, there.quota_version)
+        && [files, there].iter().all(|volume| volume.options.is_on("features.quota"));
+    let (ours, theirs) = (&files.quota, &there.quota);
+    let differ = ours.limits.len() != theirs.limits.len()
+        || !ours.limits.iter().all(|limit| theirs.contains(*limit));
+    is_same_list && differ && ours.version <= theirs.version
+}
+
 /// A volume that another daemon has served, as this one goes on with it.
 fn served_before(files: &Volume) -> Volume {
     let mut volume = files.clone();

@@ -258,3 +258,40 @@ fn an_old_store_of_two_does_not_split_the_pool() {
     assert!(field.must(1, "volume info a").contains("user.mark: begun"));
     assert_eq!(field.each(&[1, 2], |node| bricks(field.node(node))), ran, "bricks run on");
 }
+
+/// The third node is away while a limit is set, which leaves the volume's version as it is. Then stock's daemon sets another
+/// one there. It comes back first, so it is elected.
+#[test]
+fn a_node_that_has_missed_a_limit_is_asked_about_and_holds_up_no_upkeep() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    field.must(1, &format!("volume create a replica 3 {}", on_each_node("/srv/b/a")));
+    field.must(1, "volume start a");
+    field.must(1, "volume quota a enable");
+    field.mount("a");
+    assert_eq!(field.client.sh("mkdir /mnt/m/ours /mnt/m/stocks").exit, 0);
+    let limit = |node: usize, folder: &str| {
+        field.until("the limit is set", SETTLE, |field| {
+            field.gluster(node, &format!("volume quota a limit-usage /{folder} 10MB")).exit == 0
+        });
+    };
+    field.agree(&NODES).unwrap();
+    field.node(3).end("TERM");
+    limit(1, "ours");
+    [1, 2].into_iter().for_each(|node| field.node(node).end("TERM"));
+    assert_eq!(field.node(3).sh(STOCK).exit, 0);
+    limit(3, "stocks");
+    field.node(3).end("TERM");
+
+    field.start(3);
+    field.until("it asks", SETTLE, |field| {
+        field.node(3).sh("glusterd coordinator status").out.contains("coordinator keep")
+    });
+    field.each(&[1, 2], |node| field.start(node));
+    field.until("the limit is there", SETTLE, |field| {
+        field.gluster(1, "volume quota a list").out.contains("/ours")
+    });
+    field.node(2).sh("pkill -9 -x glusterfsd");
+    field.until("the dead brick is named", SETTLE, |field| {
+        field.node(1).sh("glusterd health").out.contains("brick-down")
+    });
+}
