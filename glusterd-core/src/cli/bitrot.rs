@@ -87,7 +87,12 @@ impl Bitrot {
         match self.op {
             op::ENABLE => enable_bitrot(&mut after),
             op::DISABLE => disable_bitrot(&mut after),
-            op::SCRUB => after.options.set("features.scrub", self.scrub().ok_or_else(missing)?),
+            op::SCRUB => {
+                let asked = self.scrub().ok_or_else(missing)?;
+                after
+                    .options
+                    .set("features.scrub", if asked == "resume" { "Active" } else { asked });
+            }
             other => {
                 let row = TUNABLES.iter().find(|(number, ..)| *number == other);
                 let wrong = || Refusal::staged("Bitrot command failed. Invalid opcode");

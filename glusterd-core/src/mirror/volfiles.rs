@@ -48,7 +48,12 @@ impl Mirror {
         let facts = self.facts(view);
         for service in ServiceVolfile::ALL {
             let path = self.work.join(service.path());
-            let done = if view.volumes.values().any(|volume| service.serves(volume)) {
+            // The signer and the scrubber work on this node's bricks alone.
+            let has_work = |volume: &Volume| {
+                service == ServiceVolfile::Quotad || volume.local_bricks(view.me).next().is_some()
+            };
+            let is_needed = view.volumes.values().any(|it| service.serves(it) && has_work(it));
+            let done = if is_needed {
                 match volgen::service_graph(&view.volumes, service, &facts) {
                     Ok(graph) => disk::put(&path, self.filtered(&path, graph.text())),
                     Err(error) => Err(io::Error::other(error)),

@@ -136,6 +136,12 @@ fn a_node_without_bricks_is_well_with_bitrot_detection() {
     field.must(1, "volume bitrot v enable");
     let runs = |node| field.node(node).sh("pgrep -fc 'process-name (bitd|scrub)$'").out;
     assert_eq!([1, 2].map(runs), ["2\n", "0\n"]);
+    let has_volfile =
+        |node| field.node(node).sh("test -e /var/lib/glusterd/bitd/bitd-server.vol").exit == 0;
+    assert_eq!([1, 2].map(has_volfile), [true, false]);
+    field.must(1, "volume bitrot v scrub pause");
+    field.must(1, "volume bitrot v scrub resume");
+    assert!(field.must(1, "volume info v").contains("features.scrub: Active"));
     finds(field.node(2), &["no-third-voter"], 0);
     let log = field.node(2).sh("grep -h 'service failed' /var/log/glusterfs/glusterd.log").out;
     assert_eq!(log, "");
