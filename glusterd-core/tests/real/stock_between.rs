@@ -266,6 +266,8 @@ fn a_node_that_has_missed_a_limit_is_asked_about_and_holds_up_no_upkeep() {
     let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
     field.must(1, &format!("volume create a replica 3 {}", on_each_node("/srv/b/a")));
     field.must(1, "volume start a");
+    // Stock's daemon is going to reach its own brick alone.
+    field.must(1, "volume set a cluster.quorum-type none");
     field.must(1, "volume quota a enable");
     field.mount("a");
     assert_eq!(field.client.sh("mkdir /mnt/m/ours /mnt/m/stocks").exit, 0);
