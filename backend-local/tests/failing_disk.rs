@@ -277,9 +277,12 @@ async fn no_second_store_is_founded_below_a_disk_that_is_being_repaired() {
     }
 }
 
-async fn a_full_disk_holds_up_nobody(full: usize) {
-    let dir = tempfile::tempdir().unwrap();
-    let (memberships, disk) = three_with_a_disk(dir.path(), full).await;
+/// Fills the disk of the master at `full`, until its node goes on with the others. Returns the file that takes the room.
+async fn fill_until_it_gives_way(
+    memberships: &[StoreMembership],
+    disk: &Disk,
+    full: usize,
+) -> String {
     let filler = disk.0.join("filler").display().to_string();
     run(&format!(
         "! cat /dev/zero > {filler} 2> /dev/null; sync; ! cat /dev/zero >> {filler} 2> /dev/null"
@@ -300,6 +303,14 @@ async fn a_full_disk_holds_up_nobody(full: usize) {
     }
     put(&other, "meanwhile").await;
     sees(&memberships[full], "meanwhile").await;
+    assert!(!memberships[full].keeps_data().await);
+    filler
+}
+
+async fn a_full_disk_holds_up_nobody(full: usize) {
+    let dir = tempfile::tempdir().unwrap();
+    let (memberships, disk) = three_with_a_disk(dir.path(), full).await;
+    let filler = fill_until_it_gives_way(&memberships, &disk, full).await;
     std::fs::remove_file(filler).unwrap();
     keeps_data_again(&memberships[full]).await;
     for membership in memberships {
@@ -315,4 +326,17 @@ async fn a_leader_with_a_full_disk_holds_up_nobody() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_with_a_full_disk_goes_on_with_the_others() {
     a_full_disk_holds_up_nobody(1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_master_that_has_given_way_returns_without_a_quorum() {
+    let dir = tempfile::tempdir().unwrap();
+    let (memberships, disk) = three_with_a_disk(dir.path(), 1).await;
+    let filler = fill_until_it_gives_way(&memberships, &disk, 1).await;
+    memberships[2].shut_down().await;
+    std::fs::remove_file(filler).unwrap();
+    put(&memberships[0].handle(), "again").await;
+    for membership in memberships {
+        membership.shut_down().await;
+    }
 }

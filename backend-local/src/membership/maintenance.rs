@@ -4,7 +4,7 @@
 //! A node compares what there is with what should be, and does what is missing: whenever something has changed, and
 //! each half minute. Doing it twice is harmless.
 
-use crate::consensus::directory::storage_error;
+use crate::consensus::directory::{StoreDirectory, storage_error};
 use crate::consensus::node::RaftNode;
 use crate::consensus::raft_types::{ClusterStatus, MemberInfo, MemberStatus};
 use crate::membership::masters::{choose_masters, followers};
@@ -76,6 +76,7 @@ impl Maintenance {
         // A master or follower with a new address gets no data before the others know it. And the space has to exist
         // before it can be watched.
         while self.update_address().await.is_err() || self.record_node().await.is_err() {
+            self.restart_member().await;
             tokio::time::sleep(RETRY_PAUSE).await;
         }
         let mut changes = self.c.watch(Prefix::all(&own_space()), WatchOpts::default());
@@ -87,6 +88,7 @@ impl Maintenance {
                 Ok(()) => ROUND_PERIOD.min(self.store.config.lost_after / 2),
                 Err(error) => {
                     tracing::debug!(%error, "the pool's members are looked at again");
+                    self.restart_member().await;
                     RETRY_PAUSE
                 }
             };
@@ -263,6 +265,15 @@ impl Maintenance {
             self.c.txn(Txn::new().delete(&key)).await?;
         }
         self.store.access().admit(id, info, votes).await
+    }
+
+    /// Starts a member that has stopped for its disk. It cannot wait for a round that succeeds: the quorum may lack just it.
+    async fn restart_member(&self) {
+        if StoreDirectory::new(&self.store.config.dir).store().exists()
+            && let Err(error) = self.own_member().await
+        {
+            tracing::debug!(%error, "this node's member is not started yet");
+        }
     }
 
     /// The member of this process, started if there is none. `None` while its disk or its data cannot be used.

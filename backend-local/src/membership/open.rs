@@ -162,6 +162,7 @@ async fn open_directory(config: &LocalConfig) -> Result<StoreRoute> {
         return Ok(StoreRoute::Member { node, peers });
     };
     let dial = dial_config(config, &pool, &cluster_end)?;
+    let mut own_problem = None;
     let node = match StoreDirectory::new(&config.dir).store().exists() {
         true => match start_master_if_usable(config, &pool, dial.clone()).await? {
             Ok(node) => Some(node),
@@ -169,6 +170,7 @@ async fn open_directory(config: &LocalConfig) -> Result<StoreRoute> {
                 tracing::error!(
                     "this node uses the other masters' store and does not keep its data: {why}"
                 );
+                own_problem = Some(why);
                 None
             }
         },
@@ -188,7 +190,13 @@ async fn open_directory(config: &LocalConfig) -> Result<StoreRoute> {
             if let Some(node) = node {
                 node.shut_down().await;
             }
-            Err(error)
+            // The others may lack just this master, so what keeps it from running is what has to be told.
+            Err(match own_problem.filter(|_| error.kind == ErrorKind::Unavailable) {
+                Some(why) => {
+                    Error::none(error.kind).because(format!("{why}, and no other master answers"))
+                }
+                None => error,
+            })
         }
     }
 }
