@@ -5,6 +5,7 @@
 //!
 //! Facts: what a brick's folder needs, xlators/features/index/src/index.c:2429 and storage/posix (v10.3).
 
+use crate::host_list::HOST_LIST;
 use crate::volfile::{self, CoordinationBrick};
 use rustix::fs::XattrFlags;
 use rustix::process::{Pid, Signal, kill_process};
@@ -19,8 +20,6 @@ use uuid::Uuid;
 /// The same for every coordination volume: no tool ever sees two of them.
 const VOLUME: Uuid = Uuid::from_u128(0xc007_d1a7_e000_4000_8000_0000_0000_0000);
 const PROGRAM: &str = "/usr/sbin/glusterfsd";
-/// In a node's folder: `HOST:PORT` of every brick, one a line.
-const HOSTS_FILE: &str = "hosts";
 const PROCESSES: [&str; 2] = ["brick", "heal"];
 
 /// One node's part of the service.
@@ -75,12 +74,14 @@ fn own_host(hosts: &[String]) -> Option<usize> {
 }
 
 impl BrickNode {
-    /// This machine's part, if it has one. A brick keeps the hosts that it was made with, whatever `hosts` says now: the
-    /// other bricks know it by its place among those.
+    /// This machine's part, if it has one. Once its brick has the service's own list of hosts, that counts, whatever `hosts`
+    /// says: the other bricks know it by its place there.
     pub fn of_this_machine(folder: &Path, hosts: &[String]) -> Option<BrickNode> {
-        let made_with = fs::read_to_string(folder.join(HOSTS_FILE)).unwrap_or_default();
-        let made_with: Vec<String> = made_with.lines().map(str::to_owned).collect();
-        let hosts = if made_with.is_empty() { hosts.to_vec() } else { made_with };
+        let kept = fs::read_to_string(folder.join("brick").join(HOST_LIST)).unwrap_or_default();
+        let hosts = match kept.is_empty() {
+            true => hosts.to_vec(),
+            false => kept.split(',').map(str::to_owned).collect(),
+        };
         let at = own_host(&hosts)?;
         Some(BrickNode { folder: folder.to_owned(), hosts, at, serves_any_port: false })
     }
@@ -109,12 +110,6 @@ impl BrickNode {
             port: port.ok_or_else(|| Error::other("a host without a port"))?,
             serves_any_port: self.serves_any_port,
         };
-        // It is renamed into place, since half a list would name other bricks.
-        let (hosts, new) = (self.folder.join(HOSTS_FILE), self.folder.join("hosts.new"));
-        if !fs::metadata(&hosts).is_ok_and(|file| file.len() > 0) {
-            fs::write(&new, self.hosts.join("\n"))?;
-            fs::rename(new, hosts)?;
-        }
         fs::write(self.folder.join("brick.vol"), volfile::brick(&place))?;
         fs::write(self.folder.join("heal.vol"), volfile::heal_daemon(&self.hosts))?;
         for name in PROCESSES {
@@ -141,11 +136,23 @@ impl BrickNode {
         processes
     }
 
+    /// Ends a self-heal daemon that was started with other hosts, as by a line that was wrong at first. The next look starts it.
+    fn end_misled_healer(&self) -> io::Result<()> {
+        let wanted = volfile::heal_daemon(&self.hosts);
+        let is_misled =
+            fs::read_to_string(self.folder.join("heal.vol")).is_ok_and(|text| text != wanted);
+        match BrickProcess::new(&self.folder, "heal", Vec::new()).pid() {
+            Some(pid) if is_misled => Ok(kill_process(pid, Signal::TERM)?),
+            _ => Ok(()),
+        }
+    }
+
     /// Starts what does not run. Harmless to repeat; it blocks for as long as a program takes to start.
     ///
     /// # Errors
     /// As [`BrickNode::prepare`]; a program does not start.
     pub fn ensure_running(&self) -> io::Result<()> {
+        self.end_misled_healer()?;
         let stopped: Vec<_> =
             self.processes().into_iter().filter(|process| process.pid().is_none()).collect();
         if stopped.is_empty() {

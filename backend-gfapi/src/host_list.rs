@@ -7,7 +7,7 @@ use backend_log::LogDriver;
 use coord_api::{Error, ErrorKind, Result};
 
 /// The item with the list. Those of namespaces have a dot in their names.
-const HOST_LIST: &str = "hosts";
+pub const HOST_LIST: &str = "hosts";
 
 /// # Errors
 /// `Misconfigured` if the service was set up with another list; as [`LogDriver::read`] and [`LogDriver::create`].
