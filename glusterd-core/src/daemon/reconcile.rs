@@ -4,7 +4,7 @@
 //! coordination service says; and beside them the state of the files that the pool has taken over
 //! last, as its nodes come one after the other with the same files. See docs/decisions/0070.
 
-use crate::model::{DefragStatus, FileState, Global, Status, Volume};
+use crate::model::{DefragStatus, FileState, Global, QuotaList, Status, Volume};
 use crate::options::is_own_key;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,9 +81,11 @@ pub fn has_missed_limits(files: &Volume, there: &Volume) -> bool {
     let is_same_list = (files.id, files.quota_version) == (there.id, there.quota_version)
         && [files, there].iter().all(|volume| volume.options.is_on("features.quota"));
     let (ours, theirs) = (&files.quota, &there.quota);
-    let differ = ours.limits.len() != theirs.limits.len()
-        || !ours.limits.iter().all(|limit| theirs.contains(*limit));
-    is_same_list && differ && ours.version <= theirs.version
+    let lacks =
+        |a: &QuotaList, b: &QuotaList| b.limits.iter().filter(|it| !a.contains(**it)).count();
+    // Each limit that is added or removed raises the version.
+    let steps = lacks(ours, theirs) + lacks(theirs, ours);
+    is_same_list && steps > ours.version.saturating_sub(theirs.version) as usize
 }
 
 /// A volume that another daemon has served, as this one goes on with it.
@@ -138,7 +140,7 @@ pub fn taken_options(files: &Global, there: &Global) -> Global {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Task, TaskKind};
+    use crate::model::{LimitKind, QuotaLimit, Task, TaskKind};
     use crate::supervise::sample;
     use uuid::Uuid;
 
@@ -156,6 +158,25 @@ mod tests {
             Sides { was: state(was), now: state(now), there: state(there), taken: state(taken) };
         let is_deleted = |of: FileState| state(deleted).is_some_and(|gone| gone.id == of.id);
         assert_eq!(judge(sides, is_deleted), want, "{was} {now} {there} {taken} {deleted}");
+    }
+
+    #[test]
+    fn a_missed_limit_shows_however_many_were_set_since() {
+        let with = |folders: &[u128]| {
+            let mut volume = sample::volume("v", &["/a"]);
+            volume.options.set("features.quota", "on");
+            for folder in folders {
+                volume
+                    .quota
+                    .add(QuotaLimit { gfid: Uuid::from_u128(*folder), kind: LimitKind::Usage });
+            }
+            volume
+        };
+        let there = with(&[1, 2]);
+        assert!(!has_missed_limits(&with(&[1, 2]), &there));
+        assert!(!has_missed_limits(&with(&[1, 2, 3]), &there));
+        assert!(has_missed_limits(&with(&[1]), &there));
+        assert!(has_missed_limits(&with(&[1, 3, 4, 5]), &there));
     }
 
     #[test]

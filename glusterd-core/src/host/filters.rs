@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tempfile::TempDir;
 use tracing::{error, warn};
 
 /// Longest run of one filter on one volfile.
@@ -62,12 +63,9 @@ impl VolfileFilters {
         if self.timed_out.lock().get(program).is_some_and(|at| at.elapsed() < LEFT_OUT_FOR) {
             return Err(io::Error::other("it has timed out in the last ten minutes"));
         }
-        // Volfiles hold passwords.
-        let private = fs::Permissions::from_mode(0o700);
-        let folder = tempfile::Builder::new().prefix("filter").permissions(private).tempdir()?;
-        let copy = folder.path().join(path.strip_prefix("/").unwrap_or(path));
-        fs::create_dir_all(copy.parent().unwrap_or(&copy))?;
-        fs::write(&copy, text)?;
+        // Where one disk is full, the other may have room.
+        let (_folder, copy) = copy_below(&std::env::temp_dir(), path, text)
+            .or_else(|_| copy_below(Path::new("/run"), path, text))?;
         let begun = Instant::now();
         // `timeout` ends the filter's children as well.
         let status = Command::new("timeout")
@@ -92,12 +90,23 @@ impl VolfileFilters {
     }
 }
 
+/// A private folder, since volfiles hold passwords, and the path of the copy in it.
+fn copy_below(place: &Path, path: &Path, text: &str) -> io::Result<(TempDir, PathBuf)> {
+    let private = fs::Permissions::from_mode(0o700);
+    let folder =
+        tempfile::Builder::new().prefix("filter").permissions(private).tempdir_in(place)?;
+    let copy = folder.path().join(path.strip_prefix("/").unwrap_or(path));
+    fs::create_dir_all(copy.parent().unwrap_or(&copy))?;
+    fs::write(&copy, text)?;
+    Ok((folder, copy))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     /// The filters with these names and shell commands, and their folder.
-    fn filters(scripts: &[(&str, &str)]) -> (VolfileFilters, tempfile::TempDir) {
+    fn filters(scripts: &[(&str, &str)]) -> (VolfileFilters, TempDir) {
         let folder = tempfile::tempdir().unwrap();
         for (name, script) in scripts {
             // A file that this process has had open for writing may be busy in a child of another test.

@@ -39,6 +39,9 @@ const VOLFILE_BYTES_MAX: u64 = 32 << 20;
 /// For finding out from which of its addresses this machine reaches the bricks.
 const WAYS_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Anybody can ask for a volfile, so filters run for one request at a time.
+static FILTER_TURN: Mutex<()> = Mutex::const_new(());
+
 /// The view as it is now.
 pub type CurrentView = Arc<dyn Fn() -> Arc<View> + Send + Sync>;
 
@@ -232,7 +235,7 @@ impl VolfileSource for MirrorSpecs {
         let without_file = self.for_former_release(&target, op_version_max);
         if let Some(text) = without_file.or_else(|| self.mirror.unwritten(&(self.view)(), &target))
         {
-            let mirror = self.mirror.clone();
+            let (mirror, _turn) = (self.mirror.clone(), FILTER_TURN.lock().await);
             let text = tokio::task::spawn_blocking(move || mirror.filtered(path.as_ref(), text));
             return Some(ServedVolfile { text: text.await.ok()?.into_bytes(), pid_file });
         }
