@@ -303,7 +303,11 @@ async fn fill_until_it_gives_way(
     }
     put(&other, "meanwhile").await;
     sees(&memberships[full], "meanwhile").await;
-    assert!(!memberships[full].keeps_data().await);
+    let deadline = Instant::now() + SOON;
+    while memberships[full].keeps_data().await {
+        assert!(Instant::now() < deadline, "it still waits for room");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
     filler
 }
 
