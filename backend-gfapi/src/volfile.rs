@@ -107,6 +107,8 @@ fn replicated<'a>(
             ("remote-port", port),
             ("remote-subvolume", BRICK),
             ("client-bind-insecure", "off"),
+            // Otherwise a client that connects again binds the address that it had, which the machine may have lost.
+            ("transport.socket.source-addr", "0.0.0.0"),
             ("ping-timeout", "4"),
             ("strict-locks", "on"),
             ("send-gids", "true"),

@@ -96,3 +96,13 @@ fn a_line_that_names_other_bricks_is_refused() {
         field.gluster(1, "volume set v user.mark 3").exit == 0
     });
 }
+
+#[test]
+fn a_daemon_reaches_the_bricks_again_from_another_address() {
+    let field = Field::pool(Plan::of(Backend::Gluster, 3), 3);
+    field.must(2, "volume create v replica 3 node{1,2,3}:/srv/b/v");
+    field.readdress(2, "10.9.2.7");
+    field.until("a change from the new address", SETTLE, |field| {
+        field.gluster(2, "volume set v user.mark 1").exit == 0
+    });
+}
