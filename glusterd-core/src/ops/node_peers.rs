@@ -24,6 +24,8 @@ const DEPARTURE: Duration = Duration::from_secs(20);
 /// A daemon that has just started, or was just detached, has announced itself by then.
 const ANNOUNCEMENT: Duration = Duration::from_secs(5);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
+/// The first pause while an invited node is on its way, which mostly takes a few of them. Pauses grow to [`LOOK_AGAIN`].
+const LOOK_AGAIN_FIRST: Duration = Duration::from_millis(2);
 
 impl LocalNode {
     pub(super) async fn find_peer(&self, name: &str) -> Result<PeerCandidate, Refusal> {
@@ -200,7 +202,7 @@ impl LocalNode {
 
     /// Until a daemon that has taken its invitation is found in the store.
     async fn await_invited(&self, name: &str, node: NodeId) -> coord_api::Result<Looked> {
-        let until = Instant::now() + ARRIVAL;
+        let (until, mut pause) = (Instant::now() + ARRIVAL, LOOK_AGAIN_FIRST);
         loop {
             let found = look_for(&self.store, node).await?;
             if !found.is_empty() {
@@ -211,7 +213,8 @@ impl LocalNode {
                     "{name} was invited and has not come yet: its log says why; please try again"
                 ));
             }
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(pause).await;
+            pause = (pause * 5 / 4).min(LOOK_AGAIN);
         }
     }
 
