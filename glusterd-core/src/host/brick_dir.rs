@@ -251,7 +251,9 @@ pub fn check_start(fs: &dyn BrickFs, ask: &StartBrick) -> Result<BrickReady, Str
             }
         };
     }
-    if ask.is_first && matches!(known, Ok(None)) {
+    // A folder that was marked has this one, whoever has removed the id since.
+    let is_new = fs.lstat(&format!("{path}/.glusterfs")).is_err();
+    if ask.is_first && is_new && matches!(known, Ok(None)) {
         let (volume_id, host, path) = (ask.volume_id, host.clone(), path.clone());
         if mark(fs, &MarkBrick { volume_id, host, path, force: false }).is_ok() {
             return Ok(BrickReady::Yes);
@@ -260,7 +262,7 @@ pub fn check_start(fs: &dyn BrickFs, ask: &StartBrick) -> Result<BrickReady, Str
     let value = match known {
         Ok(Some(value)) => value,
         // No brick starts in an empty folder. Unmarked it is known for a lost disk, and the answer names the way out.
-        Ok(None) if ask.force && fs.lstat(&format!("{path}/.glusterfs")).is_err() => {
+        Ok(None) if ask.force && is_new => {
             return Ok(BrickReady::Skipped);
         }
         Ok(None) | Err(_) if ask.force => {
@@ -542,6 +544,8 @@ mod tests {
             assert_eq!(check_start(&fs, &plain).is_err(), is_skipped, "{known}");
             assert_eq!(check_start(&fs, &forced), Ok(want), "{known}");
             fs.remove_xattr(&forced.path, VOLUME_ID).ok();
+            assert!(check_start(&fs, &plain).is_err(), "its id was removed");
+            fs.remove_empty_dir(&format!("{}/.glusterfs", forced.path)).ok();
         };
         check("/root/b", "/", BrickReady::Skipped);
         check("/root/b", "/b", BrickReady::Skipped);
