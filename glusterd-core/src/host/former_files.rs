@@ -14,7 +14,7 @@ const ENTRIES_MAX: usize = 1000;
 
 /// The name of a file or folder in `brick` that a volume has made, unless an administrator vouches for them.
 pub(super) fn former_file(brick: &str) -> Option<String> {
-    if Path::new(brick).join(FILES_ARE_CURRENT).exists() {
+    if is_vouched_for(brick) {
         return None;
     }
     let entries = std::fs::read_dir(brick).ok()?.flatten().take(ENTRIES_MAX);
@@ -22,11 +22,24 @@ pub(super) fn former_file(brick: &str) -> Option<String> {
     names.find(|name| {
         let is_data =
             !name.starts_with(".glusterfs") && name != ".trashcan" && name != "lost+found";
-        is_data && matches!(RealFs.xattr(&format!("{brick}/{name}"), "trusted.gfid"), Ok(Some(_)))
+        is_data && has_id(brick, name)
     })
 }
 
 /// Removes [`FILES_ARE_CURRENT`]: it holds for one command, and clients would see it.
 pub(super) fn forget_vouching(brick: &str) {
-    let _mostly_absent = std::fs::remove_file(Path::new(brick).join(FILES_ARE_CURRENT));
+    if is_vouched_for(brick)
+        && let Err(error) = std::fs::remove_file(Path::new(brick).join(FILES_ARE_CURRENT))
+    {
+        tracing::warn!(brick, %error, "{FILES_ARE_CURRENT} stays");
+    }
+}
+
+/// A file of that name with an id was made by a client.
+fn is_vouched_for(brick: &str) -> bool {
+    Path::new(brick).join(FILES_ARE_CURRENT).is_file() && !has_id(brick, FILES_ARE_CURRENT)
+}
+
+fn has_id(brick: &str, name: &str) -> bool {
+    matches!(RealFs.xattr(&format!("{brick}/{name}"), "trusted.gfid"), Ok(Some(_)))
 }

@@ -101,6 +101,7 @@ fn a_brick_with_former_files_does_not_come_back_as_a_copy() {
     field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
     field.must(1, "volume start v");
     field.mount("v");
+    assert_eq!(field.client.sh("touch /mnt/m/.glusterfs-files-are-current").exit, 0);
     field.must(1, "volume remove-brick v replica 2 node3:/srv/b/v force");
     let refused = |command: &str| {
         let done = field.gluster(1, command);
@@ -112,8 +113,9 @@ fn a_brick_with_former_files_does_not_come_back_as_a_copy() {
     refused("volume replace-brick v node2:/srv/b/v node3:/srv/b/v commit force");
     assert!(!field.must(2, "volume info v").contains("node3:"));
 
-    // The administrator's word counts once.
-    assert_eq!(field.node(3).sh("touch /srv/b/v/.glusterfs-files-are-current").exit, 0);
+    // The administrator's word counts, and once; the client's has not.
+    let vouch = "f=/srv/b/v/.glusterfs-files-are-current; rm $f && touch $f";
+    assert_eq!(field.node(3).sh(vouch).exit, 0);
     field.must(1, add);
     field.must(1, "volume remove-brick v replica 2 node3:/srv/b/v force");
     refused(add);
