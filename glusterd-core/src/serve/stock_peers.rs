@@ -22,6 +22,7 @@ use crate::rpc::{Dict, ProgramId, Xdr};
 use crate::store::{StockVolume, StockVolumes, Store, View};
 use async_trait::async_trait;
 use bytes::Bytes;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// `GF_PROBE_ANOTHER_CLUSTER` of stock's answers.
@@ -63,14 +64,22 @@ impl StockPeers {
         })
     }
 
-    /// Notes what a member has. Whoever only says its uuid could keep this node from making changes.
+    /// Where the connection comes from, if that is an address of this member. Anybody can say its uuid.
+    async fn address_of(
+        &self,
+        view: &View,
+        connection: &Connection,
+        node: NodeId,
+    ) -> Option<IpAddr> {
+        let (peer, at) = (view.others().find(|peer| peer.id == node)?, connection.peer().ip()?);
+        self.members.is_at(peer, at).await.then_some(at)
+    }
+
+    /// Notes what a member has, which can keep this node from making changes.
     async fn note_volumes(&self, view: &View, connection: &Connection, arguments: &[u8]) {
         let Ok(asked) = FriendAddReq::from_bytes(arguments) else { return };
-        let (node, from) = (NodeId(asked.uuid.0), connection.peer().ip());
-        let (Some(peer), Some(at)) = (view.others().find(|peer| peer.id == node), from) else {
-            return;
-        };
-        if self.members.is_at(peer, at).await {
+        let node = NodeId(asked.uuid.0);
+        if let Some(at) = self.address_of(view, connection, node).await {
             let told = StockVolumes { at, volumes: volumes_of(&asked.vols) };
             self.store.stock_members.set_volumes(node, Some(told));
         }
@@ -98,7 +107,9 @@ impl Program for StockPeers {
                 let call = MgmtHandshakeProc(procedure);
                 let (answer, member) = handshake(&view, call, &arguments)?;
                 if let Some(node) = member {
-                    self.store.stock_members.connected(connection.id().0, node);
+                    if self.address_of(&view, connection, node).await.is_some() {
+                        self.store.stock_members.connected(connection.id().0, node);
+                    }
                 } else if call == MgmtHandshakeProc::VERSIONS {
                     let from = connection.peer().to_string();
                     self.host.tell_operators(&OperatorEvent::PeerRejected(from));
