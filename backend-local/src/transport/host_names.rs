@@ -9,6 +9,8 @@ use std::sync::Arc;
 
 /// Machines that a client tries in one round beside the recorded masters.
 const OTHERS_AT_ONCE: usize = 8;
+/// Of so many rounds one tries other machines, while some masters may be where they were.
+const ROUNDS_BETWEEN: usize = 5;
 
 /// Clones are the same.
 #[derive(Clone, Debug, Default)]
@@ -22,6 +24,8 @@ struct KnownMachines {
     members: BTreeMap<String, String>,
     /// How many machines [`HostNames::other_places`] has given.
     others_tried: usize,
+    /// How often it was asked.
+    rounds: usize,
     /// By recorded `host:port`: where the member was found instead the last time.
     found: BTreeMap<String, String>,
     /// By the same: how often somebody else was found there, and the places were tried from another one on.
@@ -39,15 +43,17 @@ impl HostNames {
         self.0.lock().members.insert(recorded.to_owned(), member.to_owned());
     }
 
-    /// Where a client looks for masters if the pool has none of their `recorded` hosts any more, since all machines have
-    /// moved: a few machines at each call, in turn. Empty otherwise.
+    /// Where a client that has reached none of the `recorded` masters looks, if the pool does not have some of their hosts any
+    /// more: a few machines at each call, in turn. While it has others of them the masters are more likely just down,
+    /// so most calls give nothing.
     pub fn other_places(&self, recorded: &[String]) -> Vec<String> {
         let known = &mut *self.0.lock();
+        known.rounds += 1;
         let recorded: Vec<_> = recorded.iter().filter_map(|at| host_and_port(at)).collect();
-        let is_known = |(host, _): &(&str, &str)| known.machine_called(host).is_some();
-        let Some((_, port)) = recorded.first().filter(|_| !recorded.iter().any(is_known)) else {
-            return Vec::new();
-        };
+        let is_gone = |(host, _): &&(&str, &str)| known.machine_called(host).is_none();
+        let gone: Vec<_> = recorded.iter().filter(is_gone).collect();
+        let is_due = gone.len() == recorded.len() || known.rounds.is_multiple_of(ROUNDS_BETWEEN);
+        let Some((_, port)) = gone.first().filter(|_| is_due) else { return Vec::new() };
         let hosts: Vec<&String> = known.names.values().filter_map(|names| names.first()).collect();
         let (first, count) = (known.others_tried, hosts.len().min(OTHERS_AT_ONCE));
         known.others_tried += count;
@@ -134,6 +140,9 @@ mod tests {
         assert!(names.other_places(&recorded).is_empty());
         assert_eq!(names.other_places(&recorded[..1]).len(), OTHERS_AT_ONCE);
         assert_eq!(names.other_places(&recorded[..1])[..3], ["h8:7", "h9:7", "h0:7"]);
+        // A former address may have gone to a node that is no master.
+        assert_eq!(names.other_places(&recorded).len(), OTHERS_AT_ONCE);
+        assert!((0..ROUNDS_BETWEEN).all(|_| names.other_places(&recorded[1..]).is_empty()));
     }
 
     #[test]
