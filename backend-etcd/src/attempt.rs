@@ -91,8 +91,10 @@ impl From<Raw> for AttemptError {
     fn from(raw: Raw) -> AttemptError {
         match raw {
             Raw::GRpcStatus(status) => {
-                let from_server = std::error::Error::source(&status).is_none();
-                let detail = full_text(&status);
+                let source = std::error::Error::source(&status);
+                let from_server = source.is_none();
+                // The status itself prints its causes as Rust's values.
+                let detail = with_causes(status.message().to_owned(), source);
                 by_status(status.code() as i32, status.message(), detail, from_server)
             }
             Raw::TransportError(error) => by_transport(full_text(&error)),
@@ -195,8 +197,10 @@ fn is_tls(detail: &str) -> bool {
 
 /// The error and all its causes, each once.
 fn full_text(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
+    with_causes(error.to_string(), error.source())
+}
+
+fn with_causes(mut text: String, mut cause: Option<&(dyn std::error::Error + 'static)>) -> String {
     while let Some(error) = cause {
         let more = error.to_string();
         if !text.contains(&more) {

@@ -3,18 +3,18 @@
 use crate::core::EtcdCore;
 use crate::follow::follow;
 use crate::layout::EtcdLayout;
-use crate::pool::{CallKind, ConnectionPool, EtcdAccess};
+use crate::members::MemberWatch;
+use crate::pool::{ConnectionPool, EtcdAccess};
 use crate::resources::EtcdResources;
 use crate::session::EtcdSession;
 use async_trait::async_trait;
 use coord_api::{
-    BoxStream, Coordinator, ErrorKind, Health, Hubs, Info, Key, Member, OpenOpts, Prefix, ReadOpts,
-    Result, Session, SessionOpts, SessionThread, Snapshot, Space, SpaceKind, Txn, TxnOutcome,
-    WatchEvent, WatchOpts, Worker,
+    BoxStream, Coordinator, ErrorKind, Health, Hubs, Info, Key, OpenOpts, Prefix, ReadOpts, Result,
+    Session, SessionOpts, SessionThread, Snapshot, Space, SpaceKind, Txn, TxnOutcome, WatchEvent,
+    WatchOpts, Worker,
 };
 use futures_util::StreamExt;
 use parking_lot::Mutex;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -41,7 +41,9 @@ impl EtcdHandle {
         let pool = ConnectionPool::new(access, worker.handle().clone());
         let core = Arc::new(EtcdCore::open(pool.clone(), layout, opts).await?);
         pool.health().send_replace(Health::Ok);
-        let (server_version, members) = look_up(&pool, core.deadline(None)).await;
+        let mut watch = MemberWatch::new(pool.clone());
+        watch.look_up(core.deadline(None)).await;
+        let (server_version, members) = (watch.version.clone(), watch.members());
         let info = Info {
             backend: "etcd",
             cluster_id: core.cluster,
@@ -59,13 +61,11 @@ impl EtcdHandle {
         runtime.spawn(async move {
             loop {
                 sleep(INFO_EVERY).await;
-                let (version, members) = look_up(&pool, Instant::now() + INFO_EVERY / 6).await;
+                watch.look_up(Instant::now() + INFO_EVERY / 6).await;
+                watch.ask_servers().await;
                 let Some(owner) = weak.upgrade() else { return };
-                if !members.is_empty() {
-                    let mut info = owner.info.lock();
-                    info.server_version = version;
-                    info.members = members;
-                }
+                let mut info = owner.info.lock();
+                (info.server_version, info.members) = (watch.version.clone(), watch.members());
             }
         });
         Ok(EtcdHandle { core, owner })
@@ -141,56 +141,5 @@ impl Coordinator for EtcdHandle {
         self.owner.hubs.close(&ErrorKind::Closed.into());
         self.owner.worker.stop().await;
         Ok(())
-    }
-}
-
-/// Version and members, as far as they can be told.
-async fn look_up(pool: &ConnectionPool, deadline: Instant) -> (String, Vec<Member>) {
-    let look = |mut client: etcd_client::Client| async move {
-        let status = client.status().await.map_err(crate::attempt::AttemptError::from)?;
-        let members = client.member_list().await.map_err(crate::attempt::AttemptError::from)?;
-        Ok((status, members))
-    };
-    let Ok((status, members)) = pool.call(CallKind::Read, deadline, look).await else {
-        return (String::new(), Vec::new());
-    };
-    let member = |m: &etcd_client::Member| Member {
-        name: if m.name().is_empty() { format!("{:x}", m.id()) } else { m.name().to_owned() },
-        address: m.client_urls().iter().find_map(|url| client_address(url, pool.hosts())),
-        leader: (status.leader() != 0).then_some(status.leader() == m.id()),
-    };
-    (status.version().to_owned(), members.members().iter().map(member).collect())
-}
-
-/// Where clients reach a member that advertises `url`. Many advertise `localhost`, which is another
-/// machine here than there: it counts only if every server of the cluster is asked on this machine.
-fn client_address(url: &str, hosts: &[String]) -> Option<String> {
-    let (_, address) = url.split_once("://")?;
-    let is_usable = !is_loopback(address) || hosts.iter().all(|host| is_loopback(host));
-    is_usable.then(|| address.to_owned())
-}
-
-/// Whether `HOST:PORT` is on the machine that asks.
-fn is_loopback(address: &str) -> bool {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_loopback_address_of_another_machine_is_nobody_s() {
-        let check = |url: &str, host: &str, expected: Option<&str>| {
-            let found = client_address(url, &["127.0.0.1:1".to_owned(), host.to_owned()]);
-            assert_eq!(found.as_deref(), expected, "{url} beside {host}");
-        };
-        check("http://localhost:2379", "server2:2379", None);
-        check("http://127.0.0.1:2379", "server2:2379", None);
-        check("http://[::1]:2379", "10.0.0.2:2379", None);
-        check("http://server1:2379", "server2:2379", Some("server1:2379"));
-        check("http://localhost:2379", "[::1]:22379", Some("localhost:2379"));
     }
 }

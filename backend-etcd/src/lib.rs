@@ -9,11 +9,13 @@
 //! Parameters: `ca`, `cert`, `key` (PEM files), `credentials` (a file `USER:PASSWORD`).
 
 mod attempt;
+mod cluster_size;
 mod core;
 mod follow;
 mod handle;
 mod layout;
 mod login;
+mod members;
 mod pool;
 mod probe;
 mod read;

@@ -7,6 +7,7 @@
 //! everything that runs on the connection.
 
 use crate::attempt::AttemptError;
+use crate::cluster_size::own_cluster;
 use crate::login::EtcdLogin;
 use crate::probe::{LastAnswer, probe};
 use coord_api::{Error, ErrorKind, Health, Result, Retry};
@@ -84,9 +85,8 @@ impl ConnectionPool {
         })
     }
 
-    /// `HOST:PORT` of every server, as the address names them.
-    pub fn hosts(&self) -> &[String] {
-        &self.access.login.url.hosts
+    pub fn login(&self) -> &EtcdLogin {
+        &self.access.login
     }
 
     pub fn detect(&self) -> Duration {
@@ -209,10 +209,14 @@ impl ConnectionPool {
         F: Fn(Client) -> Fut,
         Fut: Future<Output = std::result::Result<T, AttemptError>>,
     {
+        let at = self.current.load(Ordering::Relaxed);
         let connection = match timeout_at(deadline, self.connection()).await {
             Ok(Ok(connection)) => connection,
             Ok(Err(fault)) => return Err((None, fault)),
-            Err(_) => return Err((None, AttemptError::timeout().harmless())),
+            Err(_) => {
+                self.move_on(at);
+                return Err((None, AttemptError::timeout().harmless()));
+            }
         };
         let client = if kind == CallKind::Local {
             connection.local.clone()
@@ -240,8 +244,14 @@ impl ConnectionPool {
 
     /// The connection in use; established now if there is none.
     pub async fn connection(&self) -> std::result::Result<Arc<EtcdChannel>, AttemptError> {
-        let at = self.current.load(Ordering::Relaxed);
-        let mut slot = self.slots[at].lock().await;
+        let (at, mut slot) = loop {
+            let at = self.current.load(Ordering::Relaxed);
+            let slot = self.slots[at].lock().await;
+            // Whoever held the lock may have given this server up.
+            if self.current.load(Ordering::Relaxed) == at {
+                break (at, slot);
+            }
+        };
         if let Some(connection) = slot.as_ref().filter(|connection| !connection.is_broken()) {
             return Ok(connection.clone());
         }
@@ -341,6 +351,11 @@ impl EtcdChannel {
             }
         };
         let (leading, local) = (open(true).await?, open(false).await?);
+        let asked =
+            timeout(access.detect, own_cluster(local.clone(), access.login.endpoints.len()));
+        if let Some(refusal) = asked.await.map_err(|_| AttemptError::timeout().harmless())?? {
+            return Err(refusal);
+        }
         let (broken, last_answer) = (watch::Sender::new(false), LastAnswer::now());
         let key = access.probe_key.clone();
         let probe = probe(leading.clone(), key, access.detect, broken.clone(), last_answer.clone());

@@ -133,6 +133,7 @@ impl LogDriver for GfapiDriver {
             name: host.clone(),
             address: Some(host.clone()),
             leader: None,
+            problem: None,
         };
         ServiceDescription {
             backend: "gfapi",

@@ -144,6 +144,7 @@ impl<P: WireProtocol> ServerPool<P> {
             name: host.clone(),
             address: Some(host.clone()),
             leader: one_leads.then_some(at == current),
+            problem: None,
         };
         self.0.hosts.iter().enumerate().map(member).collect()
     }

@@ -200,6 +200,10 @@ async fn keep_connected(client: &SharedClient) {
         let conn = client.current.borrow().clone().filter(|conn| !conn.is_over());
         let mut is_denied = false;
         if let Some(conn) = &conn {
+            // Its session exists in the handle's own cluster alone, whatever another server has answered meanwhile.
+            if conn.is_connected() {
+                client.replaced.store(false, Ordering::Release);
+            }
             tokio::select! {
                 _ = conn.disconnected() => {}
                 () = client.denied.notified() => is_denied = true,

@@ -4,6 +4,7 @@
 use crate::fault;
 use crate::layout::ZkLayout;
 use crate::login::{LoginFiles, ZkLogin};
+use crate::probe::in_ensemble;
 use crate::revisions::newest;
 use coord_api::{Error, ErrorKind, RequestTime, Result, Revision, SeenRevision, tls_or};
 use std::time::Duration;
@@ -60,17 +61,18 @@ pub(crate) struct Conn {
 impl Conn {
     /// Connects and opens a session of `ttl`; to be run on the thread that shall drive it.
     pub async fn open(access: &ZkAccess, ttl: Duration) -> Result<Conn> {
+        let LoginFiles { tls, files, digest } = access.login.read()?;
+        let hosts = in_ensemble(&access.hosts, files.as_ref()).await?;
         let asked = RequestTime::now();
         let silence = (access.detect * 4 / 5).min(ttl * 2 / 5);
         let mut connector = Client::connector()
             .with_session_timeout(ttl)
             .with_connection_timeout(silence)
             .with_fail_eagerly();
-        let LoginFiles { tls, files, digest } = access.login.read()?;
         if let Some(digest) = &digest {
             connector = connector.with_auth("digest", digest.as_bytes());
         }
-        let hosts = rotated(&access.hosts, patience(ttl, silence)).join(",");
+        let hosts = rotated(&hosts, patience(ttl, silence)).join(",");
         let secure = tls.is_some();
         if let Some(tls) = tls {
             connector = connector.with_tls(tls);

@@ -5,14 +5,14 @@ use crate::conn::{Conn, ZkAccess};
 use crate::core::{ZkCore, found};
 use crate::follow::follow;
 use crate::layout::ZkLayout;
-use crate::probe::probe;
+use crate::probe::{SHORT_PATIENCE, probe};
 use crate::resources::ZkResources;
 use crate::session::{ZkSession, wanted};
 use async_trait::async_trait;
 use coord_api::{
-    BoxStream, Coordinator, Error, ErrorKind, Health, Hubs, Info, Key, OpenOpts, Prefix, ReadOpts,
-    Result, Session, SessionOpts, SessionThread, Snapshot, Space, SpaceKind, Txn, TxnOutcome,
-    WatchEvent, WatchOpts, Worker,
+    BoxStream, Coordinator, Error, ErrorKind, Health, Hubs, Info, Key, Member, OpenOpts, Prefix,
+    ReadOpts, Result, Session, SessionOpts, SessionThread, Snapshot, Space, SpaceKind, Txn,
+    TxnOutcome, WatchEvent, WatchOpts, Worker,
 };
 use futures_util::StreamExt;
 use parking_lot::Mutex;
@@ -23,6 +23,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// How often members and version are looked up again.
 const INFO_EVERY: Duration = Duration::from_secs(10);
+/// Longest wait for a server to tell of itself.
+const INFO_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longest wait for sessions to end with their handle.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Between two attempts to open a session.
@@ -60,7 +62,7 @@ impl ZkHandle {
         worker.spawn(driver.run());
         let core = Arc::new(ZkCore::new(client.clone(), opts));
         core.learn_spaces().await?;
-        let (server_version, members) = probe(&client.access.hosts).await;
+        let (server_version, members) = look_up(&client.access, SHORT_PATIENCE).await;
         let info = Info {
             backend: "zk",
             cluster_id: cluster,
@@ -73,16 +75,16 @@ impl ZkHandle {
         let (hubs, info) = (Hubs::default(), Mutex::new(info));
         let owner = Arc::new(ZkResources { client: client.clone(), worker, sessions, hubs, info });
         let weak = Arc::downgrade(&owner);
-        let hosts = client.access.hosts.clone();
+        let access = client.access.clone();
         runtime.spawn(async move {
             loop {
                 sleep(INFO_EVERY).await;
-                let (version, members) = probe(&hosts).await;
+                let (version, members) = look_up(&access, INFO_TIMEOUT).await;
                 let Some(owner) = weak.upgrade() else { return };
+                let mut info = owner.info.lock();
+                info.members = members;
                 if !version.is_empty() {
-                    let mut info = owner.info.lock();
                     info.server_version = version;
-                    info.members = members;
                 }
             }
         });
@@ -93,6 +95,12 @@ impl ZkHandle {
     fn open_core(&self) -> Result<&Arc<ZkCore>> {
         if self.core.client.is_closed() { Err(ErrorKind::Closed.into()) } else { Ok(&self.core) }
     }
+}
+
+/// Version and servers, as far as they can be told.
+async fn look_up(access: &ZkAccess, patience: Duration) -> (String, Vec<Member>) {
+    let files = access.login.read().ok().and_then(|login| login.files);
+    probe(&access.hosts, files.as_ref(), patience).await
 }
 
 #[async_trait]

@@ -195,3 +195,31 @@ async fn a_watch_keeps_up_with_writers_of_new_keys() {
         assert_eq!(written.iter().filter(|at| **at <= revision).count(), keys, "at {revision:?}");
     }
 }
+
+/// The server has all keys, the identity among them, and would confirm changes that the others never see.
+#[tokio::test]
+async fn a_server_that_has_become_a_cluster_of_its_own_is_named_and_not_used() {
+    let mut cluster = Cluster::zookeeper(3, &ZooKeeperOpts::default()).unwrap();
+    let url = format!("zk://{}/a", cluster.hosts());
+    let c = open(&url).await;
+    c.ensure_space(&space(), SpaceKind::Persistent).await.unwrap();
+    put(&*c, "k", "v").await;
+    let has = async |problem| {
+        while !c.info().members.iter().any(|member| member.problem == Some(problem)) {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    let limit = Duration::from_secs(60);
+    cluster.pause(2);
+    timeout(limit, has(ServerProblem::Silent)).await.expect("a frozen one is named");
+    cluster.isolate(2).unwrap();
+    timeout(limit, has(ServerProblem::OtherCluster)).await.expect("it is named");
+    put(&*open(&url).await, "k", "w").await;
+    for _ in 0..30 {
+        put(&*c, "k", "x").await;
+    }
+
+    (0..2).for_each(|at| cluster.kill(at));
+    assert!(c.txn(Txn::new().put(&key("k"), "lost")).await.is_err());
+    assert!(ZooKeeper.open(&url, OpenOpts::default()).await.is_err());
+}

@@ -230,6 +230,32 @@ impl Cluster {
         (0..self.servers.len()).try_for_each(|at| self.ready(at))
     }
 
+    /// Restarts a server with its data as a cluster of its own, as an administrator does by mistake.
+    ///
+    /// # Errors
+    /// As [`Cluster::etcd`].
+    pub fn isolate(&mut self, at: usize) -> io::Result<()> {
+        self.kill(at);
+        let server = &mut self.servers[at];
+        match self.kind {
+            // The others would end if they reached it: it tells them that they were removed.
+            ServerKind::Etcd { .. } => server.args.extend([
+                "--force-new-cluster".into(),
+                format!("--listen-peer-urls=http://127.0.0.1:{}", free_ports(1)?[0]),
+            ]),
+            ServerKind::ZooKeeper => {
+                let data = server.state.parent().unwrap_or(&server.state).display();
+                let (config, port) = (self.dir.path().join("alone.cfg"), server.address.port());
+                let lines =
+                    format!("dataDir={data}\nclientPort={port}\nadmin.enableServer=false\n");
+                fs::write(&config, lines)?;
+                server.args.pop();
+                server.args.push(config.display().to_string());
+            }
+        }
+        self.restart(at)
+    }
+
     /// SIGSTOP: the server keeps its connections and says nothing.
     pub fn pause(&self, at: usize) {
         self.servers[at].set_paused(true);

@@ -140,6 +140,35 @@ pub struct Member {
     pub address: Option<String>,
     /// `None` where it cannot be told.
     pub leader: Option<bool>,
+    /// Why it does not serve, if the backend has found that out.
+    pub problem: Option<ServerProblem>,
+}
+
+/// What is wrong with a server that may well take connections. `Display` ends a sentence about it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, derive_more::Display)]
+pub enum ServerProblem {
+    #[display("does not answer")]
+    Silent,
+    #[display("is cut off from a majority of the servers")]
+    NoQuorum,
+    /// It was set up or restored by itself, or the address is wrong.
+    #[display("is not of the same cluster as the others")]
+    OtherCluster,
+}
+
+/// Refuses a server whose cluster has fewer than half as many `members` as the address names servers. The others could
+/// be a cluster without it, and both would take changes.
+///
+/// # Errors
+/// `Unavailable`, with a sentence for people.
+pub fn check_cluster_size(members: usize, named: usize) -> Result<()> {
+    if members * 2 >= named {
+        return Ok(());
+    }
+    Err(crate::Error::none(crate::ErrorKind::Unavailable).because(format!(
+        "the address names {named} servers, and one of them is in a cluster of {members}: let it join the others, or \
+         name only its cluster's servers"
+    )))
 }
 
 /// Drawn once per cluster.

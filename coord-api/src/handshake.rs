@@ -5,7 +5,7 @@
 use crate::{Error, ErrorKind, TlsFiles, connect_to_any};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -38,10 +38,7 @@ async fn obstacle(hosts: &[String], files: &TlsFiles) -> Option<String> {
 /// `None` if the server is not there.
 async fn shake(host: &str, connector: &TlsConnector) -> Option<std::io::Result<()>> {
     let stream = timeout(SERVER_TIMEOUT, connect_to_any(host)).await.ok()?.ok()?;
-    let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
-    let name = name.trim_start_matches('[').trim_end_matches(']').to_owned();
-    let name = ServerName::try_from(name).ok()?;
-    let mut secure = match connector.connect(name, stream).await {
+    let mut secure = match connector.connect(server_name(host)?, stream).await {
         Ok(secure) => secure,
         Err(error) => return Some(Err(error)),
     };
@@ -50,6 +47,21 @@ async fn shake(host: &str, connector: &TlsConnector) -> Option<std::io::Result<(
         Ok(Err(error)) => Some(Err(error)),
         Ok(Ok(_)) | Err(_) => Some(Ok(())),
     }
+}
+
+/// A connection to `HOST:PORT` for a question that the client crate cannot ask; `None` if there is none. The caller
+/// bounds the time.
+pub async fn connect_with_tls(
+    host: &str,
+    files: &TlsFiles,
+) -> Option<impl AsyncRead + AsyncWrite + Unpin + use<>> {
+    let connector = TlsConnector::from(Arc::new(config(files)?));
+    connector.connect(server_name(host)?, connect_to_any(host).await.ok()?).await.ok()
+}
+
+fn server_name(host: &str) -> Option<ServerName<'static>> {
+    let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
+    ServerName::try_from(name.trim_start_matches('[').trim_end_matches(']').to_owned()).ok()
 }
 
 fn config(files: &TlsFiles) -> Option<ClientConfig> {

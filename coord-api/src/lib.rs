@@ -48,12 +48,15 @@ mod worker;
 pub use backend::{Backend, OpenOpts};
 pub use carried::CarriedRecords;
 pub use connect::{connect_to_any, connect_to_any_from_root_port};
-pub use coordinator::{ClusterId, Coordinator, CoordinatorExt, Health, Info, Member, if_declared};
+pub use coordinator::{
+    ClusterId, Coordinator, CoordinatorExt, Health, Info, Member, ServerProblem,
+    check_cluster_size, if_declared,
+};
 pub use entry::{Consistency, Entry, ReadOpts, Snapshot};
 pub use error::{Effect, Error, ErrorKind, Retry};
 pub use feed::{Feed, FeedSignal, FeedStream, feed};
 #[cfg(feature = "tls")]
-pub use handshake::tls_or;
+pub use handshake::{connect_with_tls, tls_or};
 pub use heartbeat::{RequestTime, SessionService, SessionThread};
 pub use hub::{Hub, Hubs, SpaceWatch, Ticket, Wants};
 pub use late::late;

@@ -42,6 +42,7 @@ pub fn info(status: &ClusterStatus) -> Info {
         name: member.info.name.clone(),
         address: Some(member.info.address.clone()).filter(|address| !address.is_empty()),
         leader: status.leader.map(|leader| leader == member.node),
+        problem: None,
     };
     Info {
         backend: "local",

@@ -226,7 +226,12 @@ impl Coordinator for Handle {
             backend: "mem",
             cluster_id: self.cluster_id,
             server_version: env!("CARGO_PKG_VERSION").into(),
-            members: vec![Member { name: "mem".into(), address: None, leader: Some(true) }],
+            members: vec![Member {
+                name: "mem".into(),
+                address: None,
+                leader: Some(true),
+                problem: None,
+            }],
             limits: LIMITS,
             in_memory: false,
         }

@@ -4,12 +4,13 @@
 //! `ops/node_motion.rs`. Facts: glusterd-rebalance.c, glusterd-utils.c:12190, :13470 (v10.3).
 
 use super::bricks::PlacedBrick;
-use super::common::{PRE_VALIDATION, all_done, done_here};
+use super::common::{PRE_VALIDATION, all_done, done_here, shown_host};
 use super::graphs::facts;
 use super::set::question;
+use crate::health::DisconnectedMount;
 use crate::model::{DefragStatus, NodeId, Refusal, Task, TaskKind, Volume};
-use crate::ops::{BlameEmpty, MarkBricks, MarkEmpty, PlanContext};
-use crate::options::Needs;
+use crate::ops::{BlameEmpty, GetOptionFacts, MarkBricks, MarkEmpty, PlanContext};
+use crate::options::{Needs, NodeFacts};
 use crate::volgen::{Spec, Wire, graph};
 use std::collections::BTreeMap;
 
@@ -69,18 +70,33 @@ pub fn by_node(placed: &[PlacedBrick]) -> BTreeMap<NodeId, Vec<(String, String)>
     groups
 }
 
-/// Asks every living node for clients that are too old to be trusted with moving files.
+/// Asks every living node for clients that cannot follow moving files: they are too old, or hear of no change.
 ///
 /// # Errors
 /// There is such a client; `starting` is what must not start.
-pub async fn refuse_old_clients(
+pub async fn refuse_unfit_clients(
     cx: &PlanContext<'_>,
     volume: &Volume,
     starting: &str,
 ) -> Result<(), Refusal> {
     let needs = Needs { client_op_version: Some(MOVES_SAFELY), ..Needs::default() };
-    let request = question(Some(volume.name.to_string()), needs);
+    let request = GetOptionFacts { mounts: true, ..question(Some(volume.name.to_string()), needs) };
     let facts = cx.ask_all(cx.alive(), request).await;
+    for (node, facts) in &facts {
+        if let Ok(NodeFacts { disconnected_mount: Some((folder, pid)), .. }) = facts {
+            let mount = DisconnectedMount {
+                volume: volume.name.to_string(),
+                folder: folder.clone(),
+                pid: *pid,
+            };
+            return Err(Refusal::staged(format!(
+                "The mount {folder} on {} is connected to no glusterd and hears of no change. Starting {starting} \
+                 in this state could lead to data loss. {} first.",
+                shown_host(cx.view, *node),
+                mount.remedy()
+            )));
+        }
+    }
     let mut old = facts.into_iter().filter_map(|(_, facts)| facts.ok()?.old_client);
     match old.next() {
         None => Ok(()),

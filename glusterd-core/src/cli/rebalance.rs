@@ -5,7 +5,7 @@
 
 use super::common::{self, CommandArgs, shown_host};
 use super::hosts::find_bricks;
-use super::motion::{new_task, refuse_old_clients};
+use super::motion::{new_task, refuse_unfit_clients};
 use crate::model::{DefragStatus, NodeId, Refusal, Task, TaskKind, Volume};
 use crate::ops::{
     Access, AskRebalance, AwaitClients, Commit, Operation, PlanContext, RebalanceState,
@@ -150,7 +150,7 @@ impl Operation for Defrag {
         let after = match self.action {
             RebalanceAction::Start(kind, command) => {
                 if command != START_FORCE {
-                    refuse_old_clients(cx, volume, "rebalance").await?;
+                    refuse_unfit_clients(cx, volume, "rebalance").await?;
                 }
                 self.check_start(volume)?;
                 // Files that move to bricks which a client does not know are lost from its sight.

@@ -6,7 +6,7 @@ use super::common::{
     self, CommandArgs, PRE_VALIDATION, PoolStatus, STAGING, blamed, handler_volume,
 };
 use super::hosts::find_bricks;
-use super::motion::{new_task, refuse_old_clients};
+use super::motion::{new_task, refuse_unfit_clients};
 use super::remove_layout::{Leaving, layout_after, leaving};
 use super::replication::refuse_while_replicating;
 use crate::model::{DefragStatus, Kind, Progress, Refusal, Task, TaskKind, Volume};
@@ -243,7 +243,7 @@ impl Operation for RemoveBrick {
         let mut after = match self.action {
             RemovalAction::Start => {
                 self.check_start(volume, &leaving)?;
-                refuse_old_clients(cx, volume, "remove-brick").await?;
+                refuse_unfit_clients(cx, volume, "remove-brick").await?;
                 self.check_bricks(cx, volume, &leaving).await?;
                 self.start(cx, volume, &leaving)
             }

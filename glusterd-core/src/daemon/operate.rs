@@ -220,6 +220,7 @@ mod tests {
             name: "alice".into(),
             address: "10.0.0.1:5".into(),
             command: "volume set v k 1".into(),
+            is_anybody: false,
         };
         let entry = HistoryEntry {
             revision: 9,

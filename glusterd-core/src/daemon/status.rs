@@ -107,13 +107,14 @@ fn described(status: &ServiceStatus) -> String {
     if !status.servers.is_empty() {
         text.push_str(if is_built_in { "Masters:\n" } else { "Servers:\n" });
     }
-    for ServerStatus { name, address, leader, answers } in &status.servers {
+    for ServerStatus { name, address, leader, answers, problem } in &status.servers {
         let address = address.as_ref().filter(|address| *address != name);
         let address = address.map(|address| format!(" ({address})")).unwrap_or_default();
-        let state = match (answers, leader) {
-            (Some(false), _) => ", does not answer",
-            (_, Some(true)) => ", leader",
-            _ => "",
+        let state = match (answers, problem, leader) {
+            (Some(false), ..) => ", does not answer".to_owned(),
+            (_, Some(problem), _) => format!(", {problem}"),
+            (.., Some(true)) => ", leader".to_owned(),
+            _ => String::new(),
         };
         let _ = writeln!(text, "  {name}{address}{state}");
     }
@@ -157,6 +158,7 @@ mod tests {
             name: name.to_owned(),
             address: Some(format!("{name}:24007")),
             leader: Some(leader),
+            problem: None,
             answers: Some(answers),
         };
         ServiceStatus {

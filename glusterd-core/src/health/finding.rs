@@ -97,6 +97,10 @@ impl PoolHealth {
     }
 }
 
+pub(super) fn of_volume(volume: &str, finding: Finding) -> Finding {
+    Finding { volume: Some(volume.to_owned()), ..finding }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

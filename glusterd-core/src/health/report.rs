@@ -4,6 +4,7 @@
 //! Pure. Fields and variants are added, never renamed: nodes of other builds read them.
 
 use super::clients::{ClientRange, ClientRanges};
+use super::mounts::DisconnectedMount;
 use super::sampler::NodeSample;
 use crate::host::BrickUsage;
 use crate::store::View;
@@ -53,7 +54,11 @@ pub enum Symptom {
     },
     ServiceDown {
         service: String,
+        /// Of a service that each volume has for itself.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        volume: Option<String>,
     },
+    MountDisconnected(DisconnectedMount),
     FullDisk {
         volume: String,
         brick: String,
@@ -122,6 +127,7 @@ pub fn report(own: OwnState<'_>) -> NodeReport {
     symptoms.extend(own.sample.workdir_trouble.clone().map(|why| Symptom::WorkdirUnusable { why }));
     symptoms
         .extend(own.kept.iter().cloned().map(|(volume, why)| Symptom::VolumeKept { volume, why }));
+    symptoms.extend(own.sample.disconnected_mounts.iter().cloned().map(Symptom::MountDisconnected));
     for key in &own.sample.silent {
         let named = named(own.view, key);
         symptoms.extend(named.map(|(volume, brick)| Symptom::BrickSilent { volume, brick }));
@@ -168,7 +174,9 @@ fn down(view: &View, dead: &DeadProcess) -> Option<Symptom> {
             let (volume, brick) = named(view, key)?;
             Some(Symptom::BrickDown { volume, brick })
         }
-        DeadProcess::Service(name) => Some(Symptom::ServiceDown { service: (*name).to_owned() }),
+        DeadProcess::Service(name, volume) => {
+            Some(Symptom::ServiceDown { service: (*name).to_owned(), volume: volume.clone() })
+        }
     }
 }
 
@@ -249,11 +257,11 @@ mod tests {
     fn what_is_down_full_or_unhealed_is_told() {
         let (volume, a, b) = ("v".to_owned(), "h:/a".to_owned(), "h:/b".to_owned());
         let usage = BrickUsage { free_bytes: 1 << 27, free_inodes: 1, to_heal: 4711, ..ROOMY };
-        let dead = [DeadProcess::Brick(key("/b")), DeadProcess::Service("quotad")];
+        let dead = [DeadProcess::Brick(key("/b")), DeadProcess::Service("quotad", None)];
         let told = symptoms(&dead, usage);
         let want = [
             Symptom::BrickDown { volume: volume.clone(), brick: b },
-            Symptom::ServiceDown { service: "quotad".into() },
+            Symptom::ServiceDown { service: "quotad".into(), volume: None },
             Symptom::FullDisk { volume: volume.clone(), brick: a.clone(), percent: 93 },
             Symptom::FewInodes { volume: volume.clone(), brick: a.clone(), percent: 99 },
             Symptom::ToHeal { volume, brick: a, files: 4000 },

@@ -1,26 +1,21 @@
 //! From what nodes register, and from the configuration, to findings.
 //!
 //! Pure. A finding's remedy is what makes it go: tests do what it says. A new finding is a function here and
-//! its row in `findings`; a symptom of a node, a variant in `report.rs` and an arm in `of_symptom`.
+//! its row in `findings`; a symptom of a node, a variant in `report.rs` and an arm in `symptoms.rs`.
 
 use super::clients::ClientRange;
-use super::finding::{Finding, Severity, finding};
+use super::finding::{Finding, Severity, finding, of_volume};
 use super::keyless::KeylessMember;
-use super::report::{NodeReport, Symptom};
+use super::report::NodeReport;
 use super::risks::risky_options;
 use super::servers::ServerFacts;
-use crate::model::{
-    Brick, NodeId, Peer, SCHEDULE, SNAPSHOT_MOUNTS, UnownedBricks, Volume, VolumeName,
-};
+use super::symptoms::of_symptom;
+use crate::model::{Brick, NodeId, Peer, SCHEDULE, UnownedBricks, Volume, VolumeName};
 use crate::store::View;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Clocks that differ by more confuse logs, locks and certificates.
 pub const CLOCK_AHEAD_MAX_S: u64 = 2;
-/// A disk that is fuller stops its volume soon.
-const ERROR_PERCENT: u64 = 95;
-/// A certificate that ends sooner is renewed today.
-const ERROR_DAYS: i64 = 7;
 
 /// What is judged.
 #[derive(Clone, Copy, Debug)]
@@ -107,119 +102,6 @@ fn node_away(view: &View, peer: &Peer) -> Option<Finding> {
     Some(finding("node-away", severity, &name, reason, remedy))
 }
 
-fn of_symptom(node: &str, symptom: &Symptom) -> Option<Finding> {
-    Some(match symptom {
-        Symptom::BrickDown { volume, brick } => brick_down(node, volume, brick),
-        Symptom::BrickSilent { volume, brick } => disk_silent(node, volume, brick),
-        Symptom::BrickStalled { volume, brick } => brick_stalled(node, volume, brick),
-        Symptom::ServiceDown { service } => service_down(node, service),
-        Symptom::FullDisk { volume, brick, percent } => {
-            let reason = format!("The disk of the brick {brick} of {volume} is {percent}% full");
-            running_out("disk-full", volume, brick, *percent, reason)
-        }
-        Symptom::FewInodes { volume, brick, percent } => {
-            let reason = format!(
-                "The disk of the brick {brick} of {volume} has used {percent}% of its inodes"
-            );
-            running_out("inodes-few", volume, brick, *percent, reason)
-        }
-        Symptom::ToHeal { volume, brick, files } => heal_waits(volume, brick, *files),
-        Symptom::HealGrows { volume, brick } => heal_grows(node, volume, brick),
-        Symptom::CertificateEnds { file, days } => certificate_ends(node, file, *days),
-        Symptom::ReplicationTrouble { volume, secondary, why, remedy } => {
-            let reason =
-                format!("{node} does not replicate {volume} to {secondary} as it should: {why}");
-            let about = format!("{volume} {secondary} on {node}");
-            let code = "replication-trouble";
-            of_volume(volume, finding(code, Severity::Error, &about, reason, remedy.clone()))
-        }
-        Symptom::WorkdirUnusable { why } => workdir_unusable(node, why),
-        Symptom::VolumeKept { volume, why } => {
-            let reason = format!("{node} goes by another state of {volume} than the pool shows");
-            let (about, remedy) = (format!("{volume} on {node}"), format!("On {node}: {why}"));
-            of_volume(volume, finding("volume-kept", Severity::Error, &about, reason, remedy))
-        }
-        Symptom::Other => return None,
-    })
-}
-
-fn of_volume(volume: &str, finding: Finding) -> Finding {
-    Finding { volume: Some(volume.to_owned()), ..finding }
-}
-
-fn brick_down(node: &str, volume: &str, brick: &str) -> Finding {
-    let reason = format!("The brick {brick} of {volume} does not run");
-    let remedy = format!(
-        "'gluster volume start {volume} force' starts it; if it ends again, its log below \
-         /var/log/glusterfs/bricks on {node} says why"
-    );
-    of_volume(volume, finding("brick-down", Severity::Error, brick, reason, remedy))
-}
-
-fn disk_silent(node: &str, volume: &str, brick: &str) -> Finding {
-    let reason = format!("The disk of the brick {brick} of {volume} does not answer");
-    // An empty disk cannot be given to what came out of a snapshot.
-    let exchange = match brick.contains(&format!(":{SNAPSHOT_MOUNTS}/")) {
-        true => format!("replace-brick {volume} {brick} HOST:/PATH commit force"),
-        false => format!("reset-brick {volume} {brick} start"),
-    };
-    let remedy = format!(
-        "Look at the disk and the kernel's log on {node} ('dmesg'); a disk that is lost is exchanged with \
-         'gluster volume {exchange}'"
-    );
-    of_volume(volume, finding("disk-silent", Severity::Error, brick, reason, remedy))
-}
-
-fn brick_stalled(node: &str, volume: &str, brick: &str) -> Finding {
-    let reason = format!(
-        "The brick {brick} of {volume} runs and has stopped writing its health check: writes of clients may wait for it"
-    );
-    let remedy = format!(
-        "On {node}, 'fsfreeze --unfreeze MOUNTPOINT' thaws a file system that a backup has left frozen, and 'kill -CONT \
-         PID' continues a process that was stopped. If it is neither, look at the disk ('dmesg')"
-    );
-    of_volume(volume, finding("brick-stalled", Severity::Error, brick, reason, remedy))
-}
-
-fn service_down(node: &str, service: &str) -> Finding {
-    let reason = format!("{service} does not run on {node}");
-    let remedy = format!(
-        "'gluster volume start VOLUME force', with a volume that needs it, starts it; its log on {node} is \
-         /var/log/glusterfs/{service}.log"
-    );
-    let about = format!("{service} on {node}");
-    finding("service-down", Severity::Warning, &about, reason, remedy)
-}
-
-fn running_out(code: &str, volume: &str, brick: &str, percent: u64, reason: String) -> Finding {
-    let severity = if percent >= ERROR_PERCENT { Severity::Error } else { Severity::Warning };
-    let remedy = format!(
-        "Delete files of the volume, enlarge the file system, or add bricks ('gluster volume add-brick \
-         {volume} ...') and spread the files with 'gluster volume rebalance {volume} start'"
-    );
-    of_volume(volume, finding(code, severity, brick, reason, remedy))
-}
-
-fn heal_waits(volume: &str, brick: &str, files: u64) -> Finding {
-    let reason = format!("{brick} of {volume} has {files} files or more that another copy lacks");
-    let remedy = format!(
-        "Nothing, while all bricks run: they are healed by themselves. 'gluster volume heal {volume}' begins \
-         at once, 'gluster volume heal {volume} info' lists them"
-    );
-    of_volume(volume, finding("heal-waits", Severity::Warning, brick, reason, remedy))
-}
-
-fn heal_grows(node: &str, volume: &str, brick: &str) -> Finding {
-    let reason = format!(
-        "For ten minutes {brick} of {volume} has got more and more files that another copy lacks: healing does not keep up"
-    );
-    let remedy = format!(
-        "'gluster volume status {volume}' shows bricks and self-heal daemons that do not run, and 'gluster volume start \
-         {volume} force' starts them. If all run, /var/log/glusterfs/glustershd.log on {node} says what keeps the healing"
-    );
-    of_volume(volume, finding("heal-grows", Severity::Error, brick, reason, remedy))
-}
-
 fn split_brain(volume: &str, files: u64) -> Finding {
     let reason = format!(
         "{files} files of {volume} are in split-brain: their copies were written apart from each other, and \
@@ -258,27 +140,6 @@ fn mount_lacks(volume: &str, brick: &str, machines: u32) -> Finding {
          missing at {brick} have to reach its host and port, then they connect by themselves"
     );
     of_volume(volume, finding("client-lacks-brick", Severity::Warning, brick, reason, remedy))
-}
-
-fn workdir_unusable(node: &str, why: &str) -> Finding {
-    let reason = format!(
-        "The disk of glusterd's working directory on {node} {why}: its files fall behind, and it cannot be a master \
-         of the built-in store"
-    );
-    let remedy = format!(
-        "Make room on {node}, or repair the disk ('dmesg'); glusterd goes on by itself then"
-    );
-    finding("workdir-unusable", Severity::Error, node, reason, remedy)
-}
-
-fn certificate_ends(node: &str, file: &str, days: i64) -> Finding {
-    let severity = if days < ERROR_DAYS { Severity::Error } else { Severity::Warning };
-    let reason = match days {
-        ..0 => format!("The certificate {file} on {node} is no longer valid"),
-        days => format!("The certificate {file} on {node} is valid for {days} days more"),
-    };
-    let remedy = format!("Put a new certificate into {file} on {node}");
-    finding("certificate-ends", severity, &format!("{file} on {node}"), reason, remedy)
 }
 
 /// The clock that most nodes agree with, against that of the elected node; of two in the middle the one nearer to that.
@@ -385,6 +246,7 @@ fn unused_bricks(view: &View, left: &UnownedBricks) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::health::Symptom;
     use crate::supervise::sample::{ME, OTHER, view, volume, with_other};
 
     fn report(symptoms: &[Symptom]) -> NodeReport {

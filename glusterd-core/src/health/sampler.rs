@@ -3,6 +3,7 @@
 //!
 //! A disk that does not answer holds up its own bricks alone: they are asked again once it has.
 
+use super::mounts::{DisconnectedMount, MountWatch, disconnected};
 use super::stalls::{BrickCheck, StallWatch};
 use super::trend::Trends;
 use crate::host::{BrickUsage, Host, ProcessUsage};
@@ -51,6 +52,7 @@ pub struct NodeSample {
     pub workers: Vec<SampledWorker>,
     /// By the number of the process.
     pub processes: BTreeMap<i32, ProcessUsage>,
+    pub disconnected_mounts: Vec<DisconnectedMount>,
     /// Certificates that are in use, and for how many days they are valid yet.
     pub certificates: Vec<(String, i64)>,
     /// Why nothing can be written in the working directory, as the end of a sentence about its disk.
@@ -118,7 +120,7 @@ impl Sampler {
     pub async fn run(self: Arc<Sampler>) {
         let mut changes = self.supervisor.changes();
         let (mut asked, mut workdir) = (PendingAnswers::new(), None);
-        let mut stalls = StallWatch::default();
+        let (mut stalls, mut mounts) = (StallWatch::default(), MountWatch::default());
         loop {
             changes.mark_unchanged();
             let view = self.store.view();
@@ -133,6 +135,8 @@ impl Sampler {
             let heal_grows = growing.map(|(key, _)| key.clone()).collect();
             let (tasks, workers) = (self.tasks(&view).await, self.workers(&view).await);
             let workdir_trouble = self.workdir_trouble(&mut workdir).await;
+            let disconnected_mounts =
+                mounts.note(disconnected(&*self.host, &view).await, Instant::now());
             let sample = NodeSample {
                 bricks,
                 silent,
@@ -141,6 +145,7 @@ impl Sampler {
                 tasks,
                 workers,
                 processes,
+                disconnected_mounts,
                 certificates,
                 workdir_trouble,
             };

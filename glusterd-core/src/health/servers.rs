@@ -4,7 +4,7 @@ use super::finding::{Finding, Severity, finding};
 use crate::host::Host;
 use crate::model::NodeId;
 use crate::store::{Store, View};
-use coord_api::Member;
+use coord_api::{Member, ServerProblem};
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,7 +20,7 @@ const RECALL_DELAY: Duration = Duration::from_secs(3);
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ServerFacts<'a> {
     pub all: &'a [Member],
-    /// Names of those that take no connections; masters of the built-in store are not called.
+    /// Names of those that take no connections or do not serve; masters of the built-in store are not called.
     pub silent: &'a [String],
 }
 
@@ -44,10 +44,22 @@ impl ServerFacts<'_> {
     /// Of other services.
     pub fn lost_servers(self) -> Vec<Finding> {
         let server = |name: &String| {
-            let remedy = format!(
-                "Start the server {name}, or replace it as the documentation of the service says. 'glusterd \
-                 coordinator status' shows its address"
-            );
+            let member = self.all.iter().find(|member| member.name == *name);
+            let remedy = match member.and_then(|member| member.problem) {
+                Some(problem @ ServerProblem::OtherCluster) => format!(
+                    "It {problem}: stop it and let it join them without its data, as the documentation of the service \
+                     says, or take it out of 'url' in glusterd.toml on all nodes"
+                ),
+                Some(problem @ ServerProblem::NoQuorum) => {
+                    format!(
+                        "It runs, and {problem}: see its log, and the network between the servers"
+                    )
+                }
+                Some(ServerProblem::Silent) | None => format!(
+                    "Start the server {name}, or replace it as the documentation of the service says. 'glusterd \
+                     coordinator status' shows its address"
+                ),
+            };
             self.finding("server-lost", "server", name, self.silent.len(), remedy)
         };
         self.silent.iter().map(server).collect()
@@ -64,7 +76,7 @@ impl ServerFacts<'_> {
     }
 }
 
-/// Tells `silent` the names of the servers that take no connections from this node, until it is dropped.
+/// Tells `silent` the names of the servers that take no connections from this node or do not serve, until it is dropped.
 pub async fn call_servers(store: &Store, host: &dyn Host, silent: &watch::Sender<Vec<String>>) {
     let mut missed_before = BTreeSet::new();
     loop {
@@ -73,9 +85,12 @@ pub async fn call_servers(store: &Store, host: &dyn Host, silent: &watch::Sender
         let is_called = service.backend != "local" && service.members.len() > 1;
         let servers = service.members.iter().filter(|_| is_called);
         let missed = join_all(servers.map(|server| if_silent(host, server))).await;
-        let missed: BTreeSet<String> = missed.into_iter().flatten().collect();
+        let mut missed: BTreeSet<String> = missed.into_iter().flatten().collect();
+        let pause = if missed.is_subset(&missed_before) { CALL_INTERVAL } else { RECALL_DELAY };
+        // A backend looks more seldom than a server is called again: what it has seen in an election must not count twice.
+        let troubled = service.members.iter().filter(|server| server.problem.is_some());
+        missed.extend(troubled.map(|server| server.name.clone()));
         let lost: Vec<String> = missed.intersection(&missed_before).cloned().collect();
-        let pause = if lost.len() < missed.len() { RECALL_DELAY } else { CALL_INTERVAL };
         silent.send_if_modified(|known| std::mem::replace(known, lost) != *known);
         missed_before = missed;
         sleep(pause).await;
@@ -96,7 +111,7 @@ mod tests {
 
     #[test]
     fn a_master_is_lost_while_its_node_is_away() {
-        let member = |name: String| Member { name, address: None, leader: None };
+        let member = |name: String| Member { name, address: None, leader: None, problem: None };
         let all = [ME.to_string(), OTHER.to_string(), NodeId::fresh().to_string()].map(member);
         let facts = ServerFacts { all: &all, silent: &[] };
         let mut view = with_other(view(vec![]));

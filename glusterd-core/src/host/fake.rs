@@ -76,15 +76,6 @@ impl FakeHost {
         }
     }
 
-    pub fn add_local(&self, host: &str) {
-        self.state.lock().local.insert(host.to_owned());
-    }
-
-    /// From now on that machine takes connections.
-    pub fn add_reachable(&self, host: &str) {
-        self.state.lock().reachable.insert(host.to_owned());
-    }
-
     /// Ends a process as `kill -9` from outside would: its pid file stays.
     pub fn kill(&self, pid: i32) {
         self.end(pid);
@@ -269,6 +260,10 @@ impl Host for FakeHost {
 
     async fn holds_open(&self, pid: i32, path: &str) -> bool {
         self.state.lock().open.contains(&(pid, path.to_owned()))
+    }
+
+    async fn client_mounts(&self) -> Vec<super::ClientMount> {
+        Vec::new()
     }
 
     fn port_is_free(&self, port: u16) -> bool {

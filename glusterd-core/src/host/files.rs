@@ -36,13 +36,29 @@ pub fn make_folder_of_root(path: &Path) -> io::Result<()> {
     }
     std::fs::set_permissions(path, Permissions::from_mode(mode & !0o022))?;
     for entry in std::fs::read_dir(path)?.collect::<io::Result<Vec<_>>>()? {
-        if entry.metadata()?.uid() != 0 {
+        // Others can also move something of root's here that they may write to.
+        let about = entry.metadata()?;
+        if about.uid() != 0 || !about.is_symlink() && about.mode() & 0o022 != 0 {
             let (entry, aside) = (entry.path(), path.join(format!("not-roots.{}", Uuid::new_v4())));
-            tracing::warn!(entry = %entry.display(), aside = %aside.display(), "not made by root, and renamed");
+            tracing::warn!(entry = %entry.display(), aside = %aside.display(), "others have made it or can write to it, so it is renamed");
             std::fs::rename(entry, aside)?;
         }
     }
     Ok(())
+}
+
+/// Removes a folder with all that is in it, on its own file system; one that is not there is fine. Users of a volume can nest
+/// folders deeper than `std::fs::remove_dir_all` has stack for, so `rm` does it.
+pub(super) fn remove_tree(path: &str) -> io::Result<()> {
+    let arguments = ["-rf", "--one-file-system", "--", path];
+    let done = std::process::Command::new("/bin/rm").args(arguments).env("LC_ALL", "C").output()?;
+    let said = String::from_utf8_lossy(&done.stderr);
+    // The reason stands behind a path of any length.
+    let why = said.lines().next().and_then(|line| line.rsplit(": ").next());
+    match done.status.success() {
+        true => Ok(()),
+        false => Err(io::Error::other(why.unwrap_or("rm was ended").to_owned())),
+    }
 }
 
 /// `PATH.tmp`, empty. No link leads the text elsewhere, and no pipe makes the daemon wait.
@@ -143,13 +159,30 @@ mod tests {
     #[test]
     fn a_folder_of_root_holds_nothing_of_others() {
         let dir = tempfile::tempdir().unwrap();
-        let [own, planted] = ["own", "session"].map(|name| dir.path().join(name));
-        [&own, &planted].iter().for_each(|folder| std::fs::create_dir(folder).unwrap());
+        let [own, planted, moved] = ["own", "session", "logs"].map(|name| dir.path().join(name));
+        for (folder, mode) in [(&own, 0o755), (&planted, 0o755), (&moved, 0o770)] {
+            std::fs::create_dir(folder).unwrap();
+            std::fs::set_permissions(folder, Permissions::from_mode(mode)).unwrap();
+        }
         std::os::unix::fs::chown(&planted, Some(12345), None).unwrap();
         std::fs::set_permissions(&dir, Permissions::from_mode(0o770)).unwrap();
         make_folder_of_root(dir.path()).unwrap();
         assert_eq!(std::fs::metadata(&dir).unwrap().mode() & 0o7777, 0o750);
-        assert_eq!((own.exists(), planted.exists()), (true, false));
+        assert_eq!((own.exists(), planted.exists(), moved.exists()), (true, false, false));
+    }
+
+    #[test]
+    fn a_tree_of_any_depth_is_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let [tree, next] = ["tree", "next"].map(|name| dir.path().join(name));
+        std::fs::create_dir(&tree).unwrap();
+        for _ in 0..20_000 {
+            std::fs::create_dir(&next).unwrap();
+            std::fs::rename(&tree, next.join("a")).unwrap();
+            std::fs::rename(&next, &tree).unwrap();
+        }
+        (0..2).for_each(|_| remove_tree(tree.to_str().unwrap()).unwrap());
+        assert!(!tree.exists());
     }
 
     #[test]

@@ -3,8 +3,10 @@
 //! Everything that touches the disk, spawns or signals goes through [`Host`], so that the rest can
 //! be tested on [`fake::FakeHost`]. No decisions about the cluster here, no RPC, no coordinator.
 
+mod access_list;
 mod address;
 mod brick_dir;
+mod client_mounts;
 mod dirs;
 mod event;
 pub mod fake;
@@ -22,12 +24,14 @@ mod process_group;
 mod real;
 mod release;
 mod snapshot;
+mod tcp_table;
 mod usage;
 
 pub use address::Contact;
 pub use brick_dir::{
     BrickPlace, BrickReady, MarkBrick, PrepareBrick, StartBrick, VolumeIdCheck, reason,
 };
+pub use client_mounts::ClientMount;
 pub use dirs::{Dirs, LOG_DEFAULT, RUN_DEFAULT, WORK_DEFAULT};
 pub use event::{OperatorEvent, ServiceName};
 pub use files::{is_roots_alone, make_folder_of_root};
@@ -44,6 +48,7 @@ pub use release::{
     installed_release, library_folder, release_here,
 };
 pub use snapshot::{PlannedSnapshot, SnapshotDriver, SnapshotSpace, driver_of, plan_snapshot};
+pub use tcp_table::tcp_sockets;
 pub use usage::{BrickUsage, ProcessUsage};
 
 use async_trait::async_trait;
@@ -175,6 +180,8 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// Whether the process holds `path` open: tells which process carries an attached brick.
     async fn holds_open(&self, pid: i32, path: &str) -> bool;
 
+    /// GlusterFS's mounts on this machine that get their volfiles from daemons.
+    async fn client_mounts(&self) -> Vec<ClientMount>;
     /// Whether a listener could have this TCP port now.
     fn port_is_free(&self, port: u16) -> bool;
 

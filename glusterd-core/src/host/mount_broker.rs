@@ -1,9 +1,10 @@
 //! Mounts volumes for ordinary users, as an administrator has listed: `system:: mount` and `umount`.
 //!
-//! For each user there is a folder of root's below the broker's, which he and his group can only enter: whoever can
+//! For each user there is a folder of root's below the broker's, which he alone can enter: whoever can
 //! exchange a mount point makes root mount and unmount elsewhere. Links in `mb_hive` lead there, by names that
 //! only the user is told. Facts: glusterd-mountbroker.c (v10.3), and what stock's daemon was seen to make.
 
+use super::access_list::open_to_user;
 use super::files::{blocking, is_folder_of_root};
 use super::mount_rules::{MountRule, rules};
 use super::{Command, Exit, Host};
@@ -23,8 +24,6 @@ const GLUSTERFS: &str = "/usr/sbin/glusterfs";
 const HIVE: &str = "mb_hive";
 /// Before the number of a user. Stock's daemon has `userUID`, which belongs to the user: it finds its own again.
 const MOUNTS: &str = "mounts";
-/// The group may enter.
-const MOUNTS_MODE: u32 = 0o710;
 const MOUNT_BOUND: Duration = Duration::from_secs(60);
 /// Places of one user: root has a process for each.
 const MOUNTS_MAX: usize = 16;
@@ -262,8 +261,7 @@ impl MountPlace {
         if !is_folder_of_root(&parent)? {
             return Err(io::Error::from_raw_os_error(EACCES));
         }
-        chown(&parent, None, Some(user.gid))?;
-        fs::set_permissions(&parent, fs::Permissions::from_mode(MOUNTS_MODE))?;
+        open_to_user(&parent, user)?;
         let folder = mkdtemp(&parent.join(format!("mtpt-{label}-XXXXXX")))?;
         let name = folder.file_name().unwrap_or_default();
         // Everybody can read the mount point's name in the list of mounts.
@@ -389,9 +387,7 @@ mod tests {
         assert_eq!(mount("l", false).await, Err((-1, ENOENT)));
         let link = mount("l", true).await.unwrap();
         let own = dir.path().join(format!("{MOUNTS}{}", nobody().uid));
-        let about = fs::metadata(&own).unwrap();
-        let rights = (about.uid(), about.gid(), about.mode() & 0o7777);
-        assert_eq!(rights, (0, nobody().gid.as_raw(), MOUNTS_MODE));
+        assert_eq!(fs::metadata(&own).unwrap().uid(), 0);
         assert!(fs::metadata(&link).unwrap().is_dir(), "{link}");
         let target = fs::canonicalize(&link).unwrap().display().to_string();
         let log = format!("--log-file={}/mountbroker-sv.log", host.dirs().log);

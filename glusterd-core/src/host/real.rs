@@ -211,6 +211,10 @@ impl Host for RealHost {
         blocking(move || process::holds_open(pid, &path)).await
     }
 
+    async fn client_mounts(&self) -> Vec<super::ClientMount> {
+        blocking(super::client_mounts::client_mounts).await
+    }
+
     fn port_is_free(&self, port: u16) -> bool {
         use rustix::net::{AddressFamily, SocketType, bind, socket, sockopt};
         let Ok(fd) = socket(AddressFamily::INET, SocketType::STREAM, None) else { return false };
@@ -333,10 +337,8 @@ impl Host for RealHost {
     }
 
     async fn remove_tree(&self, path: &str) -> io::Result<()> {
-        match tokio::fs::remove_dir_all(path).await {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            outcome => outcome,
-        }
+        let path = path.to_owned();
+        blocking(move || files::remove_tree(&path)).await
     }
 
     async fn xattr(&self, path: &str, name: &str) -> io::Result<Vec<u8>> {

@@ -84,6 +84,9 @@ pub struct ServerStatus {
     pub leader: Option<bool>,
     /// Whether it answers at its address, asked from this machine; `None`: there is none to ask at.
     pub answers: Option<bool>,
+    /// Why it does not serve, as the end of a sentence about it; some seconds old.
+    #[serde(default)]
+    pub problem: Option<String>,
 }
 
 impl ServiceStatus {
@@ -94,11 +97,12 @@ impl ServiceStatus {
         reason: Option<String>,
         name: impl Fn(&str) -> String,
     ) -> ServiceStatus {
-        let server = |Member { name: known, address, leader }: Member| ServerStatus {
+        let server = |Member { name: known, address, leader, problem }: Member| ServerStatus {
             name: name(&known),
             address,
             leader,
             answers: None,
+            problem: problem.map(|problem| problem.to_string()),
         };
         ServiceStatus {
             url: url.to_owned(),

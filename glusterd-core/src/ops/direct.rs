@@ -1,6 +1,7 @@
 //! Requests that only look, from daemon to daemon: while the coordination service is away it carries no messages,
-//! and users want to know most of all how their bricks are.
+//! and users want to know most of all how their bricks are. What anybody on the network may ask always goes this way.
 
+use super::command::NodeRequests;
 use super::node::LocalNode;
 use super::patience::TIME_MAX;
 use super::pool_nodes::PoolNodes;
@@ -11,6 +12,7 @@ use crate::membership::Unanswered;
 use crate::model::NodeId;
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
+use async_trait::async_trait;
 use futures_util::future::join_all;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -57,6 +59,24 @@ impl LocalNode {
         let until = Instant::now() + patience.min(TIME_MAX);
         let response = self.respond_within(&request, until).await;
         Ok(serde_json::to_string(&response).expect("text, numbers and lists"))
+    }
+}
+
+/// Asks other nodes without the coordination service. That keeps former revisions of all messages, so whoever can
+/// cause messages without end can fill it.
+pub(super) struct DirectNodes<'a>(pub &'a PoolNodes);
+
+#[async_trait]
+impl NodeRequests for DirectNodes<'_> {
+    async fn send(&self, requests: &[(NodeId, NodeRequest)], until: Instant) -> Vec<NodeResponse> {
+        let DirectNodes(nodes) = *self;
+        let ask = requests.iter().map(|(node, request)| async move {
+            match *node == nodes.local.me() {
+                true => nodes.local.respond_within(request, until).await,
+                false => nodes.ask_directly(*node, request, until).await,
+            }
+        });
+        join_all(ask).await
     }
 }
 

@@ -2,9 +2,10 @@
 //!
 //! Bounded throughout: retries after a lost race, and the whole command by the time that the CLI waits.
 
-use super::command::{Access, Commit, NodeInfo, Operation, PlanContext};
+use super::command::{Access, Commit, NodeInfo, NodeRequests, Operation, PlanContext};
 use super::committed::{CommittedChange, NodeFailed};
 use super::concerned::Concerned;
+use super::direct::DirectNodes;
 use super::node::CATCH_UP;
 use super::patience::time_for;
 use super::pool_nodes::PoolNodes;
@@ -128,16 +129,17 @@ impl Engine {
                 Some(turn.map_err(|_| busy())?)
             }
         };
-        let changes = matches!(access, Access::Change(_));
         let fresh = std::array::from_fn(|_| Uuid::new_v4());
+        let direct = DirectNodes(&self.nodes);
+        let nodes: &dyn NodeRequests = if author.is_anybody { &direct } else { &*self.nodes };
         let mut newest = self.caught_up(until).await;
         loop {
             let mut versioned = newest.take().unwrap_or_else(|| self.store.versioned_view());
-            if changes {
+            if matches!(access, Access::Change(_)) {
                 versioned = self.changeable(versioned, until).await?;
             }
             refuse_without_quorum(op, &access, &versioned.view)?;
-            let cx = PlanContext::new(&versioned.view, &self.node, fresh, &*self.nodes, until);
+            let cx = PlanContext::new(&versioned.view, &self.node, fresh, nodes, until);
             let mut filled = reply.clone();
             let decided = op.run(&cx, &mut filled).await;
             let undo = cx.into_undo();

@@ -9,6 +9,7 @@ use super::request::{
 };
 use super::response::{BrickStatus, CheckedBricks, HostFacts, NodeStatus, ServiceRow};
 use super::roots::RootSettings;
+use super::service_calls::with_short_client_names;
 use super::snapshot_work::SnapshotWork;
 use crate::health::Trends;
 use crate::host::{
@@ -324,7 +325,7 @@ impl LocalNode {
         let input = Dict::decode_or_empty(input).unwrap_or_default();
         let process = self.supervisor.brick(&volume, path);
         let call = self.supervisor.call(process, path, BrickProc(*procedure), name, input);
-        answer(tokio::time::timeout_at(until, call).await)
+        answer(tokio::time::timeout_at(until, call).await).map(with_short_client_names)
     }
 
     pub(super) async fn call_service(

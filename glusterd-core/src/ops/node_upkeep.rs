@@ -5,6 +5,7 @@
 use super::node::{LocalNode, no_such_volume};
 use super::request::{DumpState, GetOptionFacts, RotateLog, WriteState};
 use super::response::NodeStatus;
+use crate::health::stay_disconnected;
 use crate::host::{Dirs, ProcessRef, Signal, has_rdma, reason};
 use crate::membership;
 use crate::model::{Brick, NodeId, Refusal, Volume};
@@ -161,7 +162,7 @@ impl LocalNode {
     }
 
     pub(super) async fn option_facts(&self, asked: &GetOptionFacts) -> NodeFacts {
-        let GetOptionFacts { volume, directories, trash_dir, client_op_version } = asked;
+        let GetOptionFacts { volume, directories, trash_dir, client_op_version, mounts } = asked;
         let view = self.store.view();
         let volume = volume.as_deref().and_then(|name| view.volume(name));
         let mut facts = NodeFacts {
@@ -194,6 +195,11 @@ impl LocalNode {
         if volume.is_started() {
             let status = NodeStatus::observed(&self.supervisor, &view, volume.name.as_str());
             facts.brick_down = status.bricks.iter().any(|row| !row.online);
+        }
+        if *mounts {
+            let found = stay_disconnected(&*self.host, &view, Some(volume.name.as_str())).await;
+            facts.disconnected_mount =
+                found.into_iter().next().map(|mount| (mount.folder, mount.pid));
         }
         if let Some(needed) = client_op_version {
             let older = self.clients.older_than(volume.name.as_str(), *needed);

@@ -135,6 +135,9 @@ requests! {{
         directories: Vec<String>,
         trash_dir: Option<String>,
         client_op_version: Option<u32>,
+        /// Look for mounts of the volume that are connected to no daemon; ten seconds if there is one.
+        #[serde(default)]
+        mounts: bool,
     } -> NodeFacts;
     /// Write a state file; without a name it gets the time's. Returns its path.
     WriteState: WriteState { dir: String, file: Option<String>, text: String, } -> String;

@@ -14,6 +14,22 @@ const FORM: u32 = 0xff;
 const CLIENTS: u32 = 0x2;
 const INODES: u32 = 0x4;
 
+/// Of the name that a client has given a brick for its process; GlusterFS's own are single words.
+const CLIENT_NAME_BYTES_MAX: usize = 256;
+
+/// A brick's answer, in which no client's name is longer than a message between nodes can bear.
+pub(super) fn with_short_client_names(mut answer: Dict) -> Dict {
+    let is_long = |(key, name): &(&str, &[u8])| {
+        key.starts_with("client") && key.ends_with(".name") && name.len() > CLIENT_NAME_BYTES_MAX
+    };
+    let short = |(key, name): (&str, &[u8])| {
+        (key.to_owned(), String::from_utf8_lossy(&name[..CLIENT_NAME_BYTES_MAX]).into_owned())
+    };
+    let names: Vec<_> = answer.iter().filter(is_long).map(short).collect();
+    names.into_iter().for_each(|(key, name)| answer.set_str(key, name));
+    answer
+}
+
 impl CallService {
     /// The dictionary for the process.
     ///
@@ -49,6 +65,15 @@ impl CallService {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn long_names_of_clients_are_cut() {
+        let long = "x".repeat(1 << 20);
+        let pairs = [("client0.name", &*long), ("client1.name", "fuse"), ("path", &*long)];
+        let answer = with_short_client_names(pairs.into_iter().collect());
+        let lengths = pairs.map(|(key, _)| answer.str(key).unwrap().len());
+        assert_eq!(lengths, [CLIENT_NAME_BYTES_MAX, 4, long.len()]);
+    }
 
     #[test]
     fn a_service_gets_only_what_it_can_answer() {

@@ -25,6 +25,9 @@ pub struct NodeFacts {
     pub lacks_rdma: bool,
     /// A connected client of the volume that does not understand the op-version asked about.
     pub old_client: Option<OldClient>,
+    /// Folder and process of a mount of the volume that is connected to no daemon.
+    #[serde(default)]
+    pub disconnected_mount: Option<(String, i32)>,
 }
 
 impl NodeFacts {

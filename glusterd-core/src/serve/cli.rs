@@ -57,6 +57,7 @@ impl CliProgram {
                     name: if from.peer() == ConnectionPeer::Unix { "root" } else { "" }.to_owned(),
                     address: from.peer().to_string(),
                     command: request.str("cmd-str").unwrap_or(row.name).to_owned(),
+                    is_anybody: from.peer() != ConnectionPeer::Unix,
                 };
                 let view = self.commands.engine.store().view();
                 let checked = match from.peer() {

@@ -1,9 +1,9 @@
 //! Who is at the other end of a TCP connection, as far as addresses and the kernel tell.
 //!
 //! A connection between two addresses of one machine is asked of the kernel: it knows which user holds
-//! the other end. Facts: linux/inet_diag.h, linux/netlink.h, Documentation/networking/proc_net_tcp.rst.
+//! the other end. Facts: linux/inet_diag.h, linux/netlink.h.
 
-use crate::host::Host;
+use crate::host::{Host, tcp_sockets};
 use crate::membership::Members;
 use nix::sys::socket::{
     AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, recv, sendto, socket,
@@ -153,33 +153,11 @@ fn confirmed(
 }
 
 fn listed(peer: SocketAddr, here: SocketAddr) -> io::Result<Owner> {
-    // IPv4 may be spoken through a socket of IPv6.
-    let mut text = std::fs::read_to_string("/proc/net/tcp")?;
-    text += &std::fs::read_to_string("/proc/net/tcp6").unwrap_or_default();
-    let row = text.lines().find_map(|line| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        let ends = (listed_address(fields.get(1)?)?, listed_address(fields.get(2)?)?);
-        let row = (fields.get(7)?.parse().ok()?, *fields.get(9)?);
-        (ends == (peer, here)).then_some(row)
-    });
-    Ok(match row {
-        Some((uid, inode)) if inode != "0" => Owner::User(uid),
+    let mut sockets = tcp_sockets()?.into_iter();
+    Ok(match sockets.find(|socket| (socket.local, socket.remote) == (peer, here)) {
+        Some(socket) if socket.inode != 0 => Owner::User(socket.uid),
         _ => Owner::Nobody,
     })
-}
-
-/// `0100007F:1F90`: words in the machine's own order, and the port.
-fn listed_address(text: &str) -> Option<SocketAddr> {
-    let (ip, port) = text.split_once(':')?;
-    let word = |at: usize| Some(u32::from_str_radix(ip.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
-    let ip: IpAddr = match ip.len() {
-        8 => word(0)?.into(),
-        _ => {
-            let words = [word(0)?, word(8)?, word(16)?, word(24)?];
-            <[u8; 16]>::try_from(words.concat()).ok()?.into()
-        }
-    };
-    Some(canonical(SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?)))
 }
 
 /// `ENOENT`: there is no such connection, or the kernel cannot look for it.

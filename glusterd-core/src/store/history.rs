@@ -34,6 +34,8 @@ pub struct ChangeAuthor {
     pub address: String,
     /// In the words of the `gluster` command.
     pub command: String,
+    /// Whether anybody who reaches the daemon's port may have asked.
+    pub is_anybody: bool,
 }
 
 /// Programs read it as JSON: fields are added, never renamed.

@@ -54,6 +54,7 @@ pub use replication_status::{BrickWorker, WorkerReport};
 pub use replication_trouble::TroubledSession;
 pub use service::{
     BITD, QUOTAD, SCRUB, SELF_HEAL, SERVICES, SNAPD, ServiceKind, daemons_of, self_heal_enabled,
+    service_log,
 };
 pub use serving::Failure;
 pub use session_trouble::SessionTrouble;

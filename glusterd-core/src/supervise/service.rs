@@ -200,16 +200,11 @@ impl ServiceInstance<'_> {
             Some(name) => {
                 vec![
                     format!("{}/vols/{name}", dirs.run),
-                    format!("{}/{}/{name}", dirs.log, self.log()),
+                    format!("{}/{}/{name}", dirs.log, log_folder(self.kind.name)),
                 ]
             }
             None => vec![format!("{}/{}", dirs.run, self.kind.name)],
         }
-    }
-
-    /// Folder of the logs of a volume's daemon.
-    fn log(&self) -> &'static str {
-        if self.kind.name == "snapd" { "snaps" } else { "gfproxy" }
     }
 
     pub fn socket(&self, dirs: &Dirs, me: NodeId) -> String {
@@ -224,19 +219,19 @@ impl ServiceInstance<'_> {
         let LaunchContext { dirs, view, .. } = cx;
         let name = self.kind.name;
         let (pid_file, socket) = (self.pid_file(dirs), self.socket(dirs, view.me));
+        let log = format!("{}/{}", dirs.log, service_log(name, self.volume));
         let Some(volume) = self.volume else {
             return cx
                 .program(GLUSTERFS, &format!("valgrind-{name}.log"))
                 .args(["-s", cx.server(), "--volfile-id", &format!("gluster/{name}")])
                 .args(server_port())
-                .args(["-p", &pid_file, "-l", &format!("{}/{name}.log", dirs.log), "-S", &socket])
+                .args(["-p", &pid_file, "-l", &log, "-S", &socket])
                 .args(cx.global_threading())
                 .args(cx.localtime())
                 .args(cx.log_level())
                 .args(cx.io_engine())
                 .args(self.kind.tail.iter().copied());
         };
-        let log = format!("{}/{}/{volume}/{name}.log", dirs.log, self.log());
         let process_name: &[&str] = if name == "snapd" { &["--process-name", name] } else { &[] };
         cx.program(GLUSTERFSD, &format!("valgrind-{volume}-{name}.log"))
             .args(["-s", cx.server(), "--volfile-id", &format!("{name}/{volume}")])
@@ -248,6 +243,19 @@ impl ServiceInstance<'_> {
             .args(["--brick-port", &port.to_string()])
             .xlator_options([format!("{volume}-server.listen-port={port}")])
             .args(self.kind.tail.iter().copied())
+    }
+}
+
+/// Folder of the logs of a volume's daemon.
+fn log_folder(service: &str) -> &'static str {
+    if service == SNAPD.name { "snaps" } else { "gfproxy" }
+}
+
+/// The log of a daemon, below the folder of logs.
+pub fn service_log(service: &str, volume: Option<&str>) -> String {
+    match volume {
+        Some(volume) => format!("{}/{volume}/{service}.log", log_folder(service)),
+        None => format!("{service}.log"),
     }
 }
 
@@ -273,17 +281,19 @@ pub fn wanted(view: &View, service: ServiceInstance<'_>) -> Stamp {
 
 /// What a volfile is made of, without option values: daemons reload those by themselves.
 ///
-/// Where a client connects counts as shape: a replaced brick is another brick.
+/// Where a client connects counts as shape: a replaced brick is another brick. So does the number of threads that sign
+/// files, which is read at the start alone.
 pub fn topology(text: &[u8]) -> u64 {
     let shape = |line: &&[u8]| {
         let line = line.trim_ascii_start();
-        const WORDS: [&[u8]; 6] = [
+        const WORDS: [&[u8]; 7] = [
             b"volume ",
             b"type ",
             b"subvolumes ",
             b"end-volume",
             b"option remote-host ",
             b"option remote-subvolume ",
+            b"option signer-threads ",
         ];
         WORDS.iter().any(|word| line.starts_with(word))
     };

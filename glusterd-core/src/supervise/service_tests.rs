@@ -98,6 +98,7 @@ fn option_values_are_not_shape() {
     check("type t", "type u", false);
     check("end-volume", "subvolumes b\nend-volume", false);
     check("option x 1", "option remote-host h", false);
+    check("option x 1", "option signer-threads 1", false);
 }
 
 /// As a stock daemon was seen to start them.

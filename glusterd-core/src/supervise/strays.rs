@@ -29,8 +29,9 @@ fn fate(
     process: Option<&Process>,
     marked: Option<VolumeId>,
 ) -> StrayFate {
-    let is_brick =
-        process.is_some_and(|one| one.has(pid_file) && one.option("--brick-name").is_some());
+    // The daemons of a volume have this option too, with a name that is no path.
+    let has_path = |one: &Process| one.option("--brick-name").is_some_and(|it| it.starts_with('/'));
+    let is_brick = process.is_some_and(|one| one.has(pid_file) && has_path(one));
     let Some(volume) = view.volume(folder) else {
         let was_deleted = match marked {
             Some(id) => view.deleted.has(id),

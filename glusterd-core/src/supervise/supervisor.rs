@@ -47,8 +47,8 @@ pub struct ObservedRebalance {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeadProcess {
     Brick(BrickKey),
-    /// By the name of its row.
-    Service(&'static str),
+    /// By the name of its row, and its volume if it serves one alone.
+    Service(&'static str, Option<String>),
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -228,10 +228,12 @@ impl Supervisor {
         };
         let services = self.services.lock();
         let ended = services.iter().filter(|(_, record)| record.state == State::Dead);
-        dead.extend(ended.map(|((name, _), _)| DeadProcess::Service(name)));
+        dead.extend(ended.map(|((name, volume), _)| {
+            DeadProcess::Service(name, Some(volume.clone()).filter(|volume| !volume.is_empty()))
+        }));
         let healer = self.shd.lock();
         if healer.as_ref().is_some_and(|record| record.state == State::Dead) {
-            dead.push(DeadProcess::Service(SELF_HEAL.name));
+            dead.push(DeadProcess::Service(SELF_HEAL.name, None));
         }
         dead
     }

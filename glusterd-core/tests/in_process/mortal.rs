@@ -10,9 +10,9 @@ use coord_api::{
 };
 use glusterd_core::host::fake::FakeHost;
 use glusterd_core::host::{
-    BrickPlace, BrickReady, BrickUsage, Command, Contact, Dirs, Exit, FsDetail, HookRun, Host,
-    MarkBrick, OperatorEvent, PlannedSnapshot, PrepareBrick, Process, ProcessRef, ProcessUsage,
-    Signal, SnapshotDriver, SnapshotSpace, StartBrick, VolumeIdCheck,
+    BrickPlace, BrickReady, BrickUsage, ClientMount, Command, Contact, Dirs, Exit, FsDetail,
+    HookRun, Host, MarkBrick, OperatorEvent, PlannedSnapshot, PrepareBrick, Process, ProcessRef,
+    ProcessUsage, Signal, SnapshotDriver, SnapshotSpace, StartBrick, VolumeIdCheck,
 };
 use glusterd_core::membership::{MemberClient, Unanswered};
 use glusterd_core::model::{BrickMount, NodeId, Peer};
@@ -222,6 +222,7 @@ through! {
     signal_group(&self, group: &ProcessRef, signal: Signal) -> io::Result<bool>;
     group_ended(&self, group: &ProcessRef, bound: Duration) -> bool;
     holds_open(&self, pid: i32, path: &str) -> bool;
+    client_mounts(&self) -> Vec<ClientMount>;
     is_local(&self, host: &str) -> io::Result<bool>;
     addresses(&self, host: &str) -> io::Result<Vec<IpAddr>>;
     name_of(&self, address: IpAddr) -> Option<String>;

@@ -188,3 +188,46 @@ fn a_removal_that_is_through_on_one_node_goes_on_on_the_other() {
     let runs = field.node(1).sh("grep -c 'Started running' /var/log/glusterfs/v-rebalance.log");
     assert_eq!(runs.out, "1\n", "the first node does not begin again");
 }
+
+/// Stock's daemon tells a mount from `localhost` of other nodes, which that mount cannot reach; it never comes back.
+#[test]
+fn a_mount_that_loses_its_daemon_at_the_exchange_is_named() {
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    start_stock(&field);
+    field.must(1, "volume create d node1:/srv/b/d node2:/srv/b/d");
+    field.must(1, "volume start d");
+    let mount = "mount -t glusterfs localhost:/d /mnt/m";
+    assert_eq!(field.node(2).sh(&format!("{mount} && touch /mnt/m/f{{1..30}}")).exit, 0);
+    let checked = field.node(2).sh("glusterd check 2>&1");
+    assert!(checked.exit == 1 && checked.out.contains("mount it again after the"), "{checked:?}");
+    NODES.iter().for_each(|node| field.node(*node).end("TERM"));
+    field.each(&NODES, |node| field.start(node));
+    field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    field.must(1, "volume add-brick d node3:/srv/b/d");
+    let refused = field.gluster(1, "volume rebalance d start");
+    assert!(refused.exit != 0 && refused.err.contains("/mnt/m on node2"), "{refused:?}");
+    let is_named = |field: &Field| field.node(3).sh("glusterd health 2>&1").out.contains("/mnt/m");
+    field.until("the finding", SETTLE, is_named);
+
+    assert_eq!(field.node(2).sh(&format!("umount /mnt/m && {mount}")).exit, 0);
+    assert!(!field.node(2).sh("glusterd check 2>&1").out.contains("/mnt/m"));
+    field.must(1, "volume rebalance d start");
+    field.until("the files have moved", SETTLE, |field| {
+        field.must(1, "volume rebalance d status").matches("completed").count() == 3
+    });
+    assert_eq!(field.node(2).sh("cat /mnt/m/f{1..30}").exit, 0);
+    field.until("the finding is gone", SETTLE, |field| !is_named(field));
+}
+
+/// They have `--brick-name` among their arguments, as bricks do.
+#[test]
+fn the_daemons_of_a_volume_run_on() {
+    let field = stock();
+    field.must(1, "volume set a features.uss on");
+    field.must(1, "volume set a config.gfproxyd on");
+    field.until("all run", SETTLE, |field| bricks(field).iter().all(|it| it.lines().count() == 3));
+    let ran = bricks(&field);
+    NODES.iter().for_each(|node| field.node(*node).end("TERM"));
+    field.each(&NODES, |node| field.start(node));
+    is_one_pool(&field, &ran);
+}

@@ -172,6 +172,10 @@ fn the_documents_are_walked_through() {
     }
     assert_eq!(walk.bricks(), bricks, "bricks run on");
     walk.is_one_pool("taken-over");
+    // The mount from `localhost` is of stock's time, so the documents have it mounted anew.
+    let told = walk.field.node(1).sh("glusterd check");
+    assert!(told.err.contains("/mnt/gv0: this mount is connected to no glusterd"), "{told:?}");
+    must(walk.field.node(1), "umount /mnt/gv0 && mount /mnt/gv0");
     walk.run(&NODES, "glusterd check");
     gsyncd_is_not_asked_for_its_version(walk.field.node(1));
     walk.run(&[1], "glusterd --help");

@@ -12,13 +12,17 @@ use super::peer_machine::{ASKED_AT_ONCE_MAX, machine_of, peer_port};
 use super::security;
 use super::status::service_status;
 use crate::boot::Settings;
+use crate::health::{DisconnectedMount, stay_disconnected};
+use crate::host::ClientMount;
 use crate::membership::{PeerPort, RemoteDaemon, ServiceStatus, noted_node, noted_service};
 use crate::mirror::Loaded;
 use crate::model::{NodeId, Peer, daemon_port};
+use crate::store::View;
 use coord_api::without_parameters;
 use futures_util::{StreamExt, stream};
 use judge::{CheckedNode, PeerFinding, PeerMachine};
 use serde_json::json;
+use std::net::IpAddr;
 
 /// Returns what to print if nothing needs to be done.
 ///
@@ -50,6 +54,7 @@ pub async fn check(settings: &Settings, open: OpenUrl) -> anyhow::Result<Command
     findings.extend(of_service(settings, open).await);
     findings.extend(security::findings(settings));
     findings.extend(node.findings());
+    findings.extend(of_mounts(&client, &loaded.view).await);
     let mut notes = node.notes();
     notes.push(security::trust(client.here.tls.is_some()).to_owned());
     if !findings.is_empty() {
@@ -65,6 +70,32 @@ pub async fn check(settings: &Settings, open: OpenUrl) -> anyhow::Result<Command
 fn changed_by_others(loaded: &Loaded) -> Vec<String> {
     let changed = loaded.changes.volumes.iter().filter(|_| loaded.has_note);
     changed.map(|volume| volume.what.to_string()).collect()
+}
+
+/// Mounts on this node that have lost their daemon, or will when stock's ends here.
+async fn of_mounts(client: &PeerPort, view: &View) -> Vec<String> {
+    let mounts = client.host.client_mounts().await;
+    let by_loopback = |mount: &ClientMount| mount.daemon.filter(IpAddr::is_loopback);
+    let mut found = Vec::new();
+    if let Some(at) = mounts.iter().find_map(by_loopback)
+        && view.others().next().is_some()
+        && let Ok(None) = RemoteDaemon::connect_to(at, view.me, &client.here).await
+    {
+        for mount in mounts.iter().filter(|mount| by_loopback(mount).is_some()).cloned() {
+            let mount = DisconnectedMount::from(mount);
+            found.push(format!(
+                "{}: this mount finds no glusterd again once that of GlusterFS has ended here, and then hears of no \
+                 change. {} after the exchange",
+                mount.folder,
+                mount.remedy()
+            ));
+        }
+    }
+    let lost = stay_disconnected(&*client.host, view, None).await.into_iter().map(|mount| {
+        let remedy = mount.remedy();
+        format!("{}: this mount is connected to no glusterd, and hears of no change. {remedy} while one runs", mount.folder)
+    });
+    found.into_iter().chain(lost).collect()
 }
 
 /// Why the coordination service cannot be used.

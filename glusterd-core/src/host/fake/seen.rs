@@ -4,6 +4,15 @@ use super::super::{Command, HookRun, OperatorEvent, Process, Signal};
 use super::FakeHost;
 
 impl FakeHost {
+    pub fn add_local(&self, host: &str) {
+        self.state.lock().local.insert(host.to_owned());
+    }
+
+    /// From now on that machine takes connections.
+    pub fn add_reachable(&self, host: &str) {
+        self.state.lock().reachable.insert(host.to_owned());
+    }
+
     pub fn occupy_port(&self, port: u16) {
         self.state.lock().ports.insert(port);
     }

@@ -77,7 +77,7 @@ impl FromRequestParts<HttpContext> for PoolToChange {
         let author = ChangeAuthor {
             name: name.unwrap_or_default(),
             address: peer.map(|peer| peer.0.to_string()).unwrap_or_default(),
-            command: String::new(),
+            ..ChangeAuthor::default()
         };
         Ok(PoolToChange { context: context.clone(), author })
     }

@@ -23,7 +23,7 @@ part() { echo; echo @@@; }
 gluster --mode=script volume info 2>&1; part
 gluster --mode=script peer status 2>&1; part
 cd /var/lib/glusterd/vols && find . -name info -exec sh -c 'echo $0 $(sort $0 | cksum)' {} \; -o -name quota.conf -exec cksum {} \; | sort; part
-ps -C glusterfsd -o args= | sed -n 's/.*--brick-name \([^ ]*\) .*/\1/p'; part
+ps -C glusterfsd -o args= | sed -n 's/.*--brick-name \(\/[^ ]*\) .*/\1/p'; part
 ps -C glusterfs -o args= | grep -oE 'gluster/(glustershd|quotad|bitd|scrub)/[a-z]*\.pid'
 ";
 

@@ -62,3 +62,24 @@ fn pain_21_a_stranger_changes_nothing() {
     let mounted = field.client.sh("mount -t glusterfs node2:/v /mnt/m && echo 1 > /mnt/m/one");
     assert_eq!(mounted.exit, 0, "{mounted:?}");
 }
+
+/// etcd keeps every message between nodes until it is compacted, and takes no change once it is full.
+#[test]
+fn pain_21_a_strangers_questions_write_nothing_into_the_coordination_service() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 2), 2);
+    field.must(1, "volume create v node1:/srv/b/v node2:/srv/b/v");
+    field.must(1, "volume start v");
+    let revision = || {
+        let script = r#"at=$(grep -oP '^url = "etcd://\K[^/"]*' /etc/glusterfs/glusterd.toml)
+            ETCDCTL_API=3 etcdctl --endpoints $at get x -w json | grep -oP '"revision":\K\d+'"#;
+        field.node(1).sh(script).out.trim().parse::<usize>().unwrap()
+    };
+    let (before, forms) = (revision(), ["", "detail", "clients", "mem", "tasks"].repeat(4));
+    for form in &forms {
+        let line = format!("gluster --mode=script --remote-host=node1 volume status v {form}");
+        let done = field.client.sh(&line);
+        assert!(done.exit == 0 && (*form == "tasks" || done.out.contains("node2:")), "{done:?}");
+    }
+    // The nodes write a little by themselves.
+    assert!(revision() - before < forms.len());
+}

@@ -1,6 +1,6 @@
 //! One machine: every command, its texts, and what is left.
 
-use super::{copies, machine, mount, must, own_mounts};
+use super::{SETTLE, copies, machine, mount, must, own_mounts};
 use crate::operators::finds;
 use std::time::Duration;
 
@@ -221,4 +221,35 @@ fn bricks_without_a_snapshot_say_what_helps() {
     };
     let text = format!("{stocks}\nBricks on btrfs will do as well: mkfs.btrfs DEVICE");
     assert!(refused.exit == 1 && refused.err.contains(&text), "{refused:?}");
+}
+
+/// What the package prints when it is removed.
+#[test]
+fn a_restored_volume_on_btrfs_runs_under_stock_with_lines_for_fstab() {
+    if super::on_thin_volumes() {
+        return eprintln!("stock's daemon mounts thin volumes by itself");
+    }
+    let machine = machine();
+    must(&machine, "echo kept > /mnt/m/f && umount /mnt/m");
+    for command in [
+        "snapshot create s v no-timestamp",
+        "volume stop v",
+        "snapshot restore s",
+        "volume start v",
+    ] {
+        machine.must(command);
+    }
+    machine.end("TERM");
+    let functions = include_str!("../../../../packaging/debian/functions");
+    let lines = must(&machine, &format!("{functions}\nmounts_for_stock | tee /run/fstab")).out;
+    assert_eq!(lines.lines().count(), 3, "{lines}");
+    // As after a reboot.
+    machine.sh("pkill -9 glusterfs");
+    machine.until("nothing is mounted", SETTLE, |machine| {
+        machine.sh("umount /run/gluster/snaps/*/*; rmdir /run/gluster/snaps/*/*");
+        own_mounts(machine) == 0
+    });
+    must(&machine, "mount -a -T /run/fstab && /usr/sbin/glusterd --pid-file=/run/glusterd.pid");
+    mount(&machine, "v");
+    assert_eq!(must(&machine, "cat /mnt/m/f").out, "kept\n");
 }

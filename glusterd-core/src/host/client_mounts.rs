@@ -1,0 +1,100 @@
+//! GlusterFS's mounts on this machine, and whether they are connected to a daemon.
+//!
+//! Only `/proc` is read: a mount itself may hang.
+
+use super::process::{Process, look};
+use super::tcp_table::{TcpSocket, tcp_sockets};
+use crate::model::daemon_port;
+use std::net::IpAddr;
+
+/// Options of `glusterfs` whose value may stand in the next word and look like a mount point.
+const TAKE_PATHS: [&str; 7] =
+    ["-l", "--log-file", "-p", "--pid-file", "-S", "--volfile-id", "--subdir-mount"];
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientMount {
+    pub pid: i32,
+    pub folder: String,
+    pub volume: String,
+    /// The first host that it was told to ask for its volfile.
+    pub server: String,
+    /// Where it is connected to a daemon now.
+    pub daemon: Option<IpAddr>,
+}
+
+/// Those of this user and this network namespace that get their volfile by TCP; none if the kernel does not tell.
+pub(super) fn client_mounts() -> Vec<ClientMount> {
+    let network = |process: &str| std::fs::read_link(format!("/proc/{process}/ns/net")).ok();
+    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
+    // The name is read first: reading the arguments of any process may wait for its memory.
+    let is_client = |pid: &i32| {
+        std::fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name == "glusterfs\n")
+            && network(&pid.to_string()) == network("self")
+    };
+    let mounts: Vec<_> = pids.filter(is_client).filter_map(|pid| mount_of(&look(pid)?)).collect();
+    let Some(Ok(sockets)) = (!mounts.is_empty()).then(tcp_sockets) else { return Vec::new() };
+    let connected = |(mount, port): (ClientMount, u16)| ClientMount {
+        daemon: daemon_of(mount.pid, port, &sockets),
+        ..mount
+    };
+    mounts.into_iter().map(connected).collect()
+}
+
+/// With the port of its daemons. `None`: the process is no such mount.
+fn mount_of(process: &Process) -> Option<(ClientMount, u16)> {
+    let value = |flag: &str| {
+        let joined = process.args.iter().find_map(|arg| arg.strip_prefix(flag)?.strip_prefix('='));
+        joined.or_else(|| process.option(flag))
+    };
+    let server = value("--volfile-server").or_else(|| process.option("-s"))?;
+    let volume = value("--volfile-id")?.trim_start_matches('/');
+    // The ids of daemons and of snapshots have a slash in them.
+    if volume.contains('/') || value("--volfile-server-transport") == Some("unix") {
+        return None;
+    }
+    let is_folder = |pair: &&[String]| pair[1].starts_with('/') && !TAKE_PATHS.contains(&&*pair[0]);
+    let folder = process.args.windows(2).rfind(is_folder)?[1].clone();
+    let port = value("--volfile-server-port").and_then(|port| port.parse().ok());
+    let (volume, server) = (volume.trim_end_matches(".tcp").to_owned(), server.to_owned());
+    let mount = ClientMount { pid: process.pid, folder, volume, server, daemon: None };
+    Some((mount, port.unwrap_or_else(daemon_port)))
+}
+
+fn daemon_of(pid: i32, port: u16, sockets: &[TcpSocket]) -> Option<IpAddr> {
+    let inode = |entry: std::fs::DirEntry| {
+        let target = std::fs::read_link(entry.path()).ok()?;
+        target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse::<u64>().ok()
+    };
+    let entries = std::fs::read_dir(format!("/proc/{pid}/fd")).ok()?;
+    let held: Vec<u64> = entries.flatten().filter_map(inode).collect();
+    let is_it = |socket: &&TcpSocket| {
+        socket.is_established && socket.remote.port() == port && held.contains(&socket.inode)
+    };
+    sockets.iter().find(is_it).map(|socket| socket.remote.ip())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(args: &str, expected: Option<&str>) {
+        let args = format!("/usr/sbin/glusterfs {args}").split(' ').map(str::to_owned).collect();
+        let found = mount_of(&Process { pid: 7, args });
+        let found =
+            found.map(|(it, port)| format!("{}:{port}:{} {}", it.server, it.volume, it.folder));
+        assert_eq!(found.as_deref(), expected);
+    }
+
+    #[test]
+    fn mounts_are_told_from_other_clients() {
+        check(
+            "--process-name fuse --volfile-server-port=7 --volfile-server=h --volfile-server=i --volfile-id=/v /m",
+            Some("h:7:v /m"),
+        );
+        check("-s h --volfile-id /v /m -l /log", Some("h:24007:v /m"));
+        check("-s localhost --volfile-id shd/v -p /pid -l /log -S /socket", None);
+        check("-f /volfile /m", None);
+        check("-s /socket --volfile-server-transport unix --volfile-id v /m", None);
+    }
+}
