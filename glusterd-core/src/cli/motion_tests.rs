@@ -86,7 +86,7 @@ fn respond(_: NodeId, request: &NodeRequest) -> NodeResponse {
     match request {
         NodeRequest::Locate(asked) => NodeResponse::Located(asked.hosts.iter().map(host).collect()),
         NodeRequest::Status(_) => NodeResponse::Status(NodeStatus {
-            bricks: (0..4).map(online).collect(),
+            bricks: (0..6).map(online).collect(),
             services: vec![],
         }),
         NodeRequest::OptionFacts(_) => NodeResponse::OptionFacts(NodeFacts::default()),
@@ -495,6 +495,46 @@ fn replace(operation: &str, source: &str, target: &str) -> ReplaceBrick {
     ReplaceBrick::parse(&request(&pairs)).unwrap()
 }
 
+/// Nodes on which only the bricks at these positions run.
+fn with_running(running: &[usize]) -> ScriptedNodes<'_> {
+    let online = |at| BrickStatus { path: format!("/b{at}"), online: true, ..Default::default() };
+    ScriptedNodes::new(move |at, asked| match asked {
+        NodeRequest::Status(_) => NodeResponse::Status(NodeStatus {
+            bricks: running.iter().map(online).collect(),
+            services: vec![],
+        }),
+        _ => respond(at, asked),
+    })
+}
+
+#[test]
+fn a_brick_is_replaced_only_while_others_can_heal_it() {
+    let op = replace("GF_REPLACE_OP_COMMIT_FORCE", "h1:/b0", "h2:/new");
+    let check = |view: &View, running: &[usize], down: Option<&str>| {
+        let nodes = with_running(running);
+        let refusal = commit_on(&nodes, &op, view).err().map(|(text, _)| text);
+        let named = refusal.as_deref().and_then(|text| text.split_once("is: ")?.1.split_once(". "));
+        assert_eq!(named.map(|(bricks, _)| bricks), down, "{running:?}: {refusal:?}");
+        let stops = |(_, asked): &(_, NodeRequest)| matches!(asked, NodeRequest::SuspendBrick(_));
+        assert!(down.is_none() || !nodes.asked().iter().any(stops));
+    };
+    let mut pairs = pool(replicated(2), 4, |_| ());
+    check(&pairs, &[1], None);
+    check(&pairs, &[0, 2, 3], Some("h2:/b1"));
+    check(&pairs, &[2, 3], Some("h2:/b1"));
+    pairs.alive.remove(&node(2));
+    let op_here = replace("GF_REPLACE_OP_COMMIT_FORCE", "h1:/b0", "h1:/new");
+    assert!(commit_on(&with_running(&[0, 1]), &op_here, &pairs).is_err(), "its node is away");
+
+    check(&pool(replicated(3), 3, |_| ()), &[2], None);
+    check(&pool(Layout { arbiter: 1, ..replicated(3) }, 3, |_| ()), &[0, 2], Some("h2:/b1"));
+    let layout = Layout { kind: Kind::Disperse, disperse: 3, redundancy: 1, ..Layout::DISTRIBUTE };
+    let dispersed = pool(layout, 3, |_| ());
+    check(&dispersed, &[0, 1, 2], None);
+    check(&dispersed, &[0, 1], Some("h1:/b2"));
+    check(&dispersed, &[1], None);
+}
+
 /// Where the daemon's own mount is gone the path is in memory.
 #[test]
 fn a_brick_out_of_a_snapshot_is_reset_on_its_file_system_alone() {
@@ -512,10 +552,7 @@ fn a_brick_out_of_a_snapshot_is_reset_on_its_file_system_alone() {
             volume.bricks[0].mount_dir = mount_dir.into();
         })
     };
-    let nodes = ScriptedNodes::new(|at, asked| match asked {
-        NodeRequest::Status(_) => NodeResponse::Status(NodeStatus::default()),
-        _ => respond(at, asked),
-    });
+    let nodes = with_running(&[1]);
     let reset = commit_on(&nodes, &op, &mounted("/")).unwrap().unwrap();
     assert!(reset.bricks[0].mount.is_some() && reset.bricks[0].resets == 1);
     let (text, _) = commit_on(&nodes, &op, &mounted("/b0")).unwrap_err();

@@ -11,8 +11,8 @@ use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, blamed, handl
 use super::hosts::{HostTable, find_brick};
 use super::motion::{blame_new, mark_new};
 use super::replication::refuse_while_replicating;
-use crate::model::{Brick, BrickSpec, DefragStatus, Kind, Refusal, Volume, overlaps};
-use crate::ops::{Access, Commit, Operation, PlanContext, RetireBrick, SuspendBrick};
+use crate::model::{Brick, BrickSpec, DefragStatus, Kind, NodeId, Refusal, Volume, overlaps};
+use crate::ops::{Access, Commit, GetStatus, Operation, PlanContext, RetireBrick, SuspendBrick};
 use crate::rpc::Dict;
 use crate::supervise::lost_disk;
 use async_trait::async_trait;
@@ -149,6 +149,31 @@ impl ReplaceBrick {
         Ok(())
     }
 
+    /// The new brick gets its files from the others of its set, and clients are left with those meanwhile.
+    async fn check_sources(
+        &self,
+        cx: &PlanContext<'_>,
+        volume: &Volume,
+        at: usize,
+    ) -> Result<(), Refusal> {
+        let has_brick = |node: &NodeId| set_of(volume, at).any(|(_, brick)| brick.node == *node);
+        let nodes = cx.alive().into_iter().filter(has_brick).collect();
+        let asked = GetStatus { volume: self.volume.clone(), detail: false };
+        let status = PoolStatus::of(cx.ask_all(nodes, asked).await);
+        let down = missing_sources(volume, at, |brick| status.is_online(brick) == Some(true));
+        if down.is_empty() {
+            return Ok(());
+        }
+        let (name, source) = (&self.volume, &self.source);
+        let down: Vec<_> = down.iter().map(|brick| brick.spec().to_string()).collect();
+        Err(Refusal::staged(format!(
+            "The files of {source} could not be healed from other bricks. These are down, or their glusterd is: {}. \
+             Start them first (gluster volume start {name} force). If all bricks of this set are lost, take them out \
+             with remove-brick force, or create the volume anew.",
+            down.join(", ")
+        )))
+    }
+
     fn after(&self, volume: &Volume, at: usize, placed: &PlacedBrick) -> Volume {
         let mut after = volume.clone();
         let old = &volume.bricks[at];
@@ -193,6 +218,7 @@ impl ReplaceBrick {
         if !self.resets() && volume.layout.kind == Kind::Replicate {
             refuse_former_files(std::slice::from_ref(&placed))?;
         }
+        self.check_sources(cx, volume, at).await?;
         let after = self.after(volume, at, &placed);
         let empty = match volume.layout.kind {
             Kind::Replicate => vec![old.id.clone()],
@@ -218,6 +244,29 @@ impl ReplaceBrick {
             tracing::warn!(volume, why, "the new brick is marked while the old one runs");
         }
     }
+}
+
+/// The bricks of the subvolume that has the brick at position `at`, with their positions.
+fn set_of(volume: &Volume, at: usize) -> impl Iterator<Item = (usize, &Brick)> {
+    let leaf = volume.layout.leaf();
+    volume.bricks.iter().enumerate().skip(at / leaf * leaf).take(leaf)
+}
+
+/// The other bricks with data of the same subvolume that do not run, if too few run to heal the one at `at`. Else none.
+fn missing_sources(volume: &Volume, at: usize, runs: impl Fn(&Brick) -> bool) -> Vec<&Brick> {
+    let layout = &volume.layout;
+    let needed = match layout.kind {
+        Kind::Replicate => 1,
+        // A fragment that is down already is no loss, and one empty brick of such a set serves nobody.
+        Kind::Disperse if runs(&volume.bricks[at]) => {
+            layout.disperse.saturating_sub(layout.redundancy) as usize
+        }
+        Kind::Disperse | Kind::Distribute => 0,
+    };
+    let others = set_of(volume, at).filter(|(other, _)| *other != at && !layout.is_arbiter(*other));
+    let (up, down): (Vec<_>, Vec<_>) =
+        others.map(|(_, brick)| brick).partition(|brick| runs(brick));
+    if up.len() < needed { down } else { Vec::new() }
 }
 
 /// The daemon mounts what the brick lies on. Where that is not there the same path is in memory: a brick made

@@ -208,7 +208,7 @@ async fn set_all(
     for (name, value) in blames {
         match tokio::time::timeout(BLAME_BOUND, host.set_xattr(mount, name, value)).await {
             Ok(Ok(())) => {}
-            // The dirty mark alone is enough for a lookup to heal; stock goes on here too.
+            // The dirty mark alone is enough for a lookup to heal.
             Ok(Err(error)) => tracing::error!(name, %error, "copies do not blame the new brick"),
             Err(_) => return Err("Marking the new bricks timed out.".to_owned()),
         }

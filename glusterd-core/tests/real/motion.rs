@@ -94,6 +94,29 @@ fn a_replaced_brick_is_healed() {
     assert_eq!(sandbox.sh("sha256sum /srv/b/new/d/file7 | cut -c1-64").exit, 0);
 }
 
+/// Stock's daemon says that it has failed, and has taken the brick out all the same.
+#[test]
+fn the_last_running_copy_is_not_replaced() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 2 node{2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    field.must(1, "volume reset-brick v node3:/srv/b/v start");
+    assert_eq!(field.client.sh("echo text > /mnt/m/file").exit, 0);
+
+    let replace = "volume replace-brick v node2:/srv/b/v node1:/srv/b/v commit force";
+    let told = field.gluster(1, replace);
+    assert!(told.exit != 0 && told.err.contains("glusterd is: node3:/srv/b/v."), "{told:?}");
+    assert_eq!(field.client.sh("echo more >> /mnt/m/file && cat /mnt/m/file").out, "text\nmore\n");
+
+    field.must(1, "volume start v force");
+    field.until("the other copy is healed", MOVED, |field| {
+        let _not_up_yet = field.gluster(1, "volume heal v");
+        field.node(3).sh("cat /srv/b/v/file").out == "text\nmore\n"
+    });
+    field.must(1, replace);
+}
+
 /// Stock takes the brick with force, heals nothing, and clients read the files as they were when it left.
 #[test]
 fn a_brick_with_former_files_does_not_come_back_as_a_copy() {
