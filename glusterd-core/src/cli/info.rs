@@ -43,6 +43,11 @@ impl VolumeInfo {
 
 #[async_trait]
 impl Operation for VolumeInfo {
+    /// The CLI asks for the volumes one by one.
+    fn is_continuation(&self) -> bool {
+        matches!(self, VolumeInfo::After(Some(_)))
+    }
+
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let view = cx.view;
         *reply = Dict::new();

@@ -194,6 +194,12 @@ pub trait Operation: Send + Sync {
         false
     }
 
+    /// A further request of a command whose first one has waited for the changes of other nodes: it does not ask the
+    /// coordination service again.
+    fn is_continuation(&self) -> bool {
+        false
+    }
+
     /// How long the `gluster` program waits for it, if it is not told otherwise.
     fn patience(&self) -> Duration {
         CLI_TIMEOUT

@@ -132,7 +132,7 @@ impl Engine {
         let fresh = std::array::from_fn(|_| Uuid::new_v4());
         let direct = DirectNodes(&self.nodes);
         let nodes: &dyn NodeRequests = if author.is_anybody { &direct } else { &*self.nodes };
-        let mut newest = self.caught_up(until).await;
+        let mut newest = if op.is_continuation() { None } else { self.caught_up(until).await };
         loop {
             let mut versioned = newest.take().unwrap_or_else(|| self.store.versioned_view());
             if matches!(access, Access::Change(_)) {

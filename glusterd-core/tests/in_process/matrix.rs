@@ -315,3 +315,14 @@ fn a_create_is_taken_back_when_the_service_goes_on_or_is_said_to_stay() {
         });
     }
 }
+
+/// The CLI asks for one volume after the other, and a service that is slow would hold up each.
+#[test]
+fn volume_info_asks_the_service_once_for_all_volumes() {
+    const FIRST: Command = Command { procedure: 5, pairs: &[("flags", "3")] };
+    const NEXT: Command = Command { procedure: 5, pairs: &[("flags", "3"), ("volname", "v")] };
+    let calls = |command| {
+        undisturbed(&Case { name: "info", before: &[CREATE, OTHER], command, again: None }).2
+    };
+    assert_eq!(calls(FIRST), calls(NEXT) + 1);
+}
