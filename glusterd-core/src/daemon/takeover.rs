@@ -203,8 +203,14 @@ impl Takeover {
             }
         }
         let Some(versioned) = self.versioned_view().await else { return false };
-        let found = FoundAtStart { files, moving: &moving, is_first_start: !self.loaded.has_note };
+        let (written_names, is_first_start) = (&self.loaded.written_names, !self.loaded.has_note);
+        let found = FoundAtStart { files, written_names, moving: &moving, is_first_start };
         let edits = found.edits(&versioned.view);
+        for edit in &edits {
+            if let Edit::PutPeer(Peer { id, hostnames, .. }) = edit {
+                tracing::info!(peer = %id, ?hostnames, "the names that were edited in this node's files count");
+            }
+        }
         self.commit(versioned, &edits).await.is_ok()
     }
 

@@ -4,14 +4,17 @@
 //! nor the limits. So no node's files speak for the pool, and every node adds what its own say: a removal that is through
 //! on one node may have left files on another.
 
-use crate::model::{Brick, DefragStatus, Peer, Task, TaskKind, Volume, VolumeName};
+use crate::mirror::names_digest;
+use crate::model::{Brick, DefragStatus, NodeId, Peer, Task, TaskKind, Volume, VolumeName};
 use crate::store::{Edit, View};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What a node finds at its start.
 #[derive(Clone, Copy)]
 pub(super) struct FoundAtStart<'a> {
     pub files: &'a View,
+    /// Digests of the peers' names as this daemon has written them.
+    pub written_names: &'a BTreeMap<NodeId, u64>,
     /// Volumes whose rebalance process runs here.
     pub moving: &'a BTreeSet<VolumeName>,
     /// This daemon has never written the files. Otherwise it sees what others have changed of the limits.
@@ -25,8 +28,9 @@ impl FoundAtStart<'_> {
         volumes.chain(self.edited_names(there)).collect()
     }
 
-    /// Administrators give a pool other addresses by editing the files of volumes and peers. That shows where bricks have a
-    /// name that only the files have for their node: otherwise the files may just be behind.
+    /// Administrators give a pool other addresses by editing the files of volumes and peers. That shows where the service still
+    /// has the names that this daemon wrote, or where bricks have a name that only the files have for their node. Otherwise the
+    /// files may just be behind.
     fn edited_names(&self, there: &View) -> Vec<Edit> {
         let knows = |view: &View, brick: &Brick| {
             view.peers.get(&brick.node).map(|peer| peer.hostnames.contains(&brick.host))
@@ -36,13 +40,13 @@ impl FoundAtStart<'_> {
             brick.node != there.me
                 && (knows(self.files, brick), knows(there, brick)) == (Some(true), Some(false))
         };
-        if !bricks.any(is_edited) {
-            return Vec::new();
-        }
+        let are_all_edited = bricks.any(is_edited);
         let renamed = |own: &Peer| {
             let known =
                 there.peers.get(&own.id).filter(|known| known.hostnames != own.hostnames)?;
-            Some(Edit::PutPeer(Peer { hostnames: own.hostnames.clone(), ..known.clone() }))
+            let is_as_written = self.written_names.get(&own.id) == Some(&names_digest(known));
+            (are_all_edited || is_as_written)
+                .then(|| Edit::PutPeer(Peer { hostnames: own.hostnames.clone(), ..known.clone() }))
         };
         self.files.others().filter_map(renamed).collect()
     }
@@ -94,9 +98,10 @@ impl FoundAtStart<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Counts, LimitKind, Progress, QuotaLimit};
+    use crate::model::{Counts, LimitKind, PeerState, Progress, QuotaLimit};
     use crate::supervise::sample;
     use DefragStatus::*;
+    use std::sync::Arc;
     use uuid::Uuid;
 
     fn with_task(id: u128, status: DefragStatus, is_noted: bool) -> View {
@@ -123,8 +128,13 @@ mod tests {
         };
         let (files, moving) =
             (with_task(5, own, own.is_final()), moving.iter().map(|it| sample::name(it)).collect());
-        let edits =
-            FoundAtStart { files: &files, moving: &moving, is_first_start: true }.edits(there);
+        let edits = FoundAtStart {
+            files: &files,
+            written_names: &BTreeMap::new(),
+            moving: &moving,
+            is_first_start: true,
+        }
+        .edits(there);
         assert_eq!(edits.iter().map(said).collect::<Vec<_>>(), want, "{own:?}");
     }
 
@@ -158,8 +168,12 @@ mod tests {
             sample::view(vec![volume])
         };
         let limits = |own, there, is_first_start| {
-            let found =
-                FoundAtStart { files: &with(own), moving: &BTreeSet::new(), is_first_start };
+            let found = FoundAtStart {
+                files: &with(own),
+                written_names: &BTreeMap::new(),
+                moving: &BTreeSet::new(),
+                is_first_start,
+            };
             match &found.edits(&with(there))[..] {
                 [Edit::PutVolume(volume)] => Some(volume.quota.limits.len()),
                 _ => None,
@@ -169,6 +183,31 @@ mod tests {
             [limits(2, 1, true), limits(1, 2, true), limits(2, 1, false)],
             [Some(2), None, None]
         );
+    }
+
+    /// The node has no brick, or others have renamed all nodes with bricks before.
+    #[test]
+    fn a_name_that_is_edited_counts_and_one_that_is_behind_does_not() {
+        let id = NodeId(Uuid::from_u128(77));
+        let peer =
+            |name: &str| Peer { id, hostnames: vec![name.into()], state: PeerState::Befriended };
+        let with = |name: &str| {
+            let mut view = sample::view(vec![]);
+            Arc::make_mut(&mut view.peers).insert(id, peer(name));
+            view
+        };
+        let is_taken = |written: &str, in_file: &str, there: &str| {
+            let found = FoundAtStart {
+                files: &with(in_file),
+                written_names: &[(id, names_digest(&peer(written)))].into(),
+                moving: &BTreeSet::new(),
+                is_first_start: false,
+            };
+            matches!(&found.edits(&with(there))[..], [Edit::PutPeer(new)] if *new == peer(in_file))
+        };
+        assert!(is_taken("old", "new", "old"));
+        assert!(!is_taken("old", "old", "new"));
+        assert!(!is_taken("old", "new", "other"));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Keeps the note of what is in the tree, and removes the folders that no volume has any more.
 
 use super::disk;
-use super::note::Note;
+use super::note::{Note, names_digest};
 use super::tree::{Mirror, Report};
 use crate::model::{NodeId, Volume, VolumeName};
 use crate::store::View;
@@ -106,8 +106,9 @@ impl Mirror {
     /// The files of all peers are there.
     pub(super) fn note_peers(&self, note: &mut Note, view: &View, report: &mut Report) {
         let peers = view.others().map(|peer| peer.id).collect();
-        if note.peers != peers {
-            note.peers = peers;
+        let names = view.others().map(|peer| (peer.id, names_digest(peer))).collect();
+        if note.peers != peers || note.names != names {
+            (note.peers, note.names) = (peers, names);
             self.write_note(note, report);
         }
     }

@@ -27,6 +27,8 @@ pub struct Loaded {
     pub states: BTreeMap<VolumeName, FileState>,
     /// What others have changed of volumes beside that.
     pub beside: BTreeMap<VolumeName, ChangedBesideInfo>,
+    /// [`names_digest`](super::names_digest) of each peer as this daemon wrote it last.
+    pub written_names: BTreeMap<NodeId, u64>,
     /// Volumes that the files do not tell of, though nobody is known to have deleted them.
     pub lost: BTreeSet<VolumeName>,
     /// Volumes of which a former build has not noted what it wrote.
@@ -83,17 +85,7 @@ impl Mirror {
         let own =
             Peer { id: me, hostnames: vec!["localhost".into()], state: PeerState::Befriended };
         Arc::make_mut(&mut view.peers).insert(me, own);
-        for name in disk::names(&self.work.join("peers")) {
-            // As stock's daemon: a peer that has answered once has a file of its uuid's name. Others are left of a probe that
-            // was broken off, or somebody's copies.
-            let is_name =
-                |id: &NodeId| !id.0.is_nil() && name.eq_ignore_ascii_case(&id.to_string());
-            let Some(id) = NodeId::parse(&name).filter(is_name) else { continue };
-            let peer = self.read(&format!("peers/{name}"), &mut report, parse::peer);
-            // One that a power cut has emptied is no peer that was detached.
-            found.peers.insert(peer.as_ref().map_or(id, |peer| peer.id));
-            Arc::make_mut(&mut view.peers).extend(peer.map(|peer| (peer.id, peer)));
-        }
+        self.load_peers(&mut view, &mut found, &mut report);
         for name in disk::names(&self.work.join("vols")) {
             let Some(name) = VolumeName::parse(&name) else { continue };
             let dir = self.folder(&name);
@@ -125,7 +117,33 @@ impl Mirror {
         let (lost, without_note) = (note.lost(&found, &changes), note.without_state());
         let (damage, states) = (report.damage, found.volumes);
         let (is_note_lost, has_note) = (self.is_note_lost(), self.has_note());
-        Loaded { view, damage, changes, states, beside, lost, without_note, is_note_lost, has_note }
+        let written_names = note.names;
+        Loaded {
+            view,
+            damage,
+            changes,
+            states,
+            beside,
+            written_names,
+            lost,
+            without_note,
+            is_note_lost,
+            has_note,
+        }
+    }
+
+    fn load_peers(&self, view: &mut View, found: &mut Found, report: &mut Report) {
+        for name in disk::names(&self.work.join("peers")) {
+            // As stock's daemon: a peer that has answered once has a file of its uuid's name. Others are left of a probe that
+            // was broken off, or somebody's copies.
+            let is_name =
+                |id: &NodeId| !id.0.is_nil() && name.eq_ignore_ascii_case(&id.to_string());
+            let Some(id) = NodeId::parse(&name).filter(is_name) else { continue };
+            let peer = self.read(&format!("peers/{name}"), report, parse::peer);
+            // One that a power cut has emptied is no peer that was detached.
+            found.peers.insert(peer.as_ref().map_or(id, |peer| peer.id));
+            Arc::make_mut(&mut view.peers).extend(peer.map(|peer| (peer.id, peer)));
+        }
     }
 
     /// `None`: the file is missing, or damaged and reported.
@@ -201,6 +219,7 @@ mod tests {
         let loaded = Loaded {
             states: files.volumes.iter().map(state).collect(),
             beside: BTreeMap::new(),
+            written_names: BTreeMap::new(),
             view: files.clone(),
             damage: Vec::new(),
             changes: Changes::default(),

@@ -20,5 +20,5 @@ mod volfiles;
 
 pub use beside_info::{ChangedBesideInfo, beside_info};
 pub use load::Loaded;
-pub use note::{Changed, ChangedSnapshot, Changes, options_state, volume_state};
+pub use note::{Changed, ChangedSnapshot, Changes, names_digest, options_state, volume_state};
 pub use tree::{Damage, Mirror, Observed, Report};

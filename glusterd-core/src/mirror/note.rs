@@ -14,11 +14,12 @@
 //! | `snapshot=NAME` | likewise, of a snapshot |
 //! | `snapshot-id=NAME ID` | which snapshot has the name |
 //! | `peer=UUID` | |
+//! | `names=UUID DIGEST` | the names in a peer's file |
 //! | `trash=TIME` | of the folder by which every daemon deletes volumes; stock's then removes it |
 
 use super::beside_info::{self, quota_text};
 use super::text;
-use crate::model::{FileState, Global, NodeId, Release, SnapshotName, Volume, VolumeName};
+use crate::model::{FileState, Global, NodeId, Peer, Release, SnapshotName, Volume, VolumeName};
 use crate::options::OptionMap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -52,6 +53,8 @@ pub(super) struct Note {
     /// The same of snapshots.
     pub snapshots: BTreeSet<SnapshotName>,
     pub peers: BTreeSet<NodeId>,
+    /// [`names_digest`] of each peer.
+    pub names: BTreeMap<NodeId, u64>,
     pub trash: u64,
     /// Volumes that go on as they were known, against the service's word.
     pub kept: BTreeSet<VolumeName>,
@@ -123,6 +126,11 @@ pub fn volume_state(volume: &Volume, op_version: u32) -> FileState {
 /// Of the file `options` as this daemon writes it.
 pub fn options_state(global: &Global) -> FileState {
     state_of_options(global.version, &text::options(global))
+}
+
+/// Of a peer's names, in their order.
+pub fn names_digest(peer: &Peer) -> u64 {
+    xxh64(peer.hostnames.join("\n").as_bytes(), 0)
 }
 
 /// Lines that only some releases write do not count: `version` among the others tells of a change.
@@ -289,6 +297,9 @@ impl Note {
         for peer in &self.peers {
             let _ = writeln!(out, "peer={peer}");
         }
+        for (peer, digest) in &self.names {
+            let _ = writeln!(out, "names={peer} {digest:016x}");
+        }
         if self.trash != 0 {
             let _ = writeln!(out, "trash={}", self.trash);
         }
@@ -308,6 +319,7 @@ impl Note {
                 "written" => note.volumes.extend(volume(value)),
                 "options" => note.options = written(Uuid::nil(), value),
                 "peer" => note.peers.extend(NodeId::parse(value)),
+                "names" => note.names.extend(names(value)),
                 "trash" => note.trash = value.parse().unwrap_or(0),
                 _ => {}
             }
@@ -325,6 +337,11 @@ fn volume(text: &str) -> Option<(VolumeName, Written)> {
 fn snapshot_id(text: &str) -> Option<(SnapshotName, Uuid)> {
     let (name, id) = text.split_once(' ')?;
     Some((SnapshotName::parse(name)?, Uuid::try_parse(id).ok()?))
+}
+
+fn names(text: &str) -> Option<(NodeId, u64)> {
+    let (peer, digest) = text.split_once(' ')?;
+    Some((NodeId::parse(peer)?, u64::from_str_radix(digest, 16).ok()?))
 }
 
 fn quota(text: &str) -> Option<(VolumeName, (u64, u64))> {
@@ -362,6 +379,7 @@ mod tests {
         note.expect_volume(&at(8), 1);
         note.expect_options(&Global::default());
         note.peers.insert(NodeId(Uuid::from_u128(4)));
+        note.names.insert(NodeId(Uuid::from_u128(4)), 0xab);
         assert_eq!(Note::parse(&note.text()), note);
         note
     }
