@@ -4,10 +4,10 @@
 
 use super::common::{self, CommandArgs, PRE_VALIDATION, all_done, holders};
 use super::encryption::check_encryption_of;
-use crate::model::{Refusal, Status, Volume};
+use crate::model::{Brick, Refusal, Status, Volume};
 use crate::ops::{Access, CheckStart, CommandHooks, Commit, Operation, PlanContext};
 use crate::rpc::Dict;
-use crate::store::Edit;
+use crate::store::{Edit, View};
 use crate::supervise::LOST_DISK;
 use async_trait::async_trait;
 
@@ -60,6 +60,7 @@ impl Operation for StartVolume {
         if volume.is_started() && !self.force {
             return Err(Refusal::staged(format!("Volume {} already started", self.volume)));
         }
+        refuse_served_bricks(cx.view, volume)?;
         let check = CheckStart { volume: self.volume.clone(), force: self.force };
         let checked = cx.ask_all(holders(cx.view, volume), check).await;
         all_done(cx.view, checked, PRE_VALIDATION)?;
@@ -68,5 +69,41 @@ impl Operation for StartVolume {
         }
         common::put_id(cx.view, &self.volume, reply);
         Ok(Some(self.commit(cx, volume)))
+    }
+}
+
+/// A volume that was renamed in the files is in the pool under both names. Two processes on one folder share no locks, and
+/// the mark of the folder does not keep them apart, since both volumes have the same id.
+fn refuse_served_bricks(view: &View, volume: &Volume) -> Result<(), Refusal> {
+    let shares_brick = |other: &Volume| {
+        let is_own = |brick: &Brick| {
+            volume.bricks.iter().any(|own| (own.node, &own.path) == (brick.node, &brick.path))
+        };
+        other.name != volume.name && other.id == volume.id && other.bricks.iter().any(is_own)
+    };
+    match view.started().find(|other| shares_brick(other)) {
+        None => Ok(()),
+        Some(other) => Err(Refusal::staged(format!(
+            "Volume {} has the same id and bricks as {}, and is started. Only one of them can run: stop \
+             {0} first.",
+            other.name, volume.name
+        ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::supervise::sample;
+
+    #[test]
+    fn one_volume_with_two_names_runs_once() {
+        let former = sample::volume("former", &["/a"]);
+        let renamed = Volume { name: sample::name("renamed"), ..former.clone() };
+        let is_refused = |status| {
+            let view = sample::view(vec![Volume { status, ..former.clone() }, renamed.clone()]);
+            refuse_served_bricks(&view, &renamed).is_err()
+        };
+        assert_eq!([is_refused(Status::Started), is_refused(Status::Stopped)], [true, false]);
     }
 }

@@ -167,6 +167,12 @@ impl Comparison<'_> {
             // An administrator may lower that of a node that is alone.
             if self.versioned.view.peers.len() <= 1 || here > global.op_version {
                 global.op_version = here;
+            } else if here < global.op_version {
+                let pool = global.op_version;
+                tracing::warn!(
+                    "glusterd.info has op-version {here}, and the pool's {pool} counts: that of a pool of \
+                     several nodes cannot be lowered in the files"
+                );
             }
         }
         found.edits.extend(match taken {
