@@ -142,8 +142,7 @@ async fn read(
     let mut buffer = BytesMut::new();
     let mut held = Charge::default();
     let first = match place.other_end.origin {
-        Origin::Foreign => Some(limits.first_foreign_record_time),
-        Origin::Member => Some(limits.first_record_time),
+        Origin::Foreign | Origin::Member => Some(limits.first_record_time),
         Origin::Own => None,
     };
     let mut deadline = first.map(|first| (Instant::now() + first, first));

@@ -54,10 +54,9 @@ pub struct ListenerLimits {
     /// From the first byte of a record to its last.
     pub record_time: Duration,
     /// From connecting to the first whole record; without one a connection is of no use to anybody. Root's processes on
-    /// this machine may stay silent: the snapshot daemon has a connection on which it only listens.
+    /// this machine may stay silent: the snapshot daemon has a connection on which it only listens. A client on a
+    /// busy machine takes 20 s, and a mount does not try its server again.
     pub first_record_time: Duration,
-    /// The same for somebody who is neither on this machine nor a member.
-    pub first_foreign_record_time: Duration,
     /// For writing one record, from when its turn comes.
     pub write_time: Duration,
     /// Calls of one connection whose answer is not written yet, and calls under way of one foreign
@@ -94,7 +93,6 @@ impl Default for ListenerLimits {
             member_record_bytes: crate::rpc::record::RECORD_BYTES_MAX,
             record_time: Duration::from_secs(60),
             first_record_time: Duration::from_secs(120),
-            first_foreign_record_time: Duration::from_secs(10),
             write_time: Duration::from_secs(60),
             // Stock's rpc.outstanding-rpc-limit.
             calls: 64,

@@ -330,11 +330,7 @@ async fn half_a_record_and_silence_ends_the_connection() {
 async fn only_root_of_this_machine_may_just_listen() {
     let server = TestServer::plain().await;
     let brief = Duration::from_millis(50);
-    let limits = ListenerLimits {
-        first_record_time: brief,
-        first_foreign_record_time: brief,
-        ..ListenerLimits::default()
-    };
+    let limits = ListenerLimits { first_record_time: brief, ..ListenerLimits::default() };
     for origin in [Origin::Foreign, Origin::Member, Origin::Own] {
         let bind_address = Some("127.0.0.1".to_owned());
         let endpoint = TcpEndpoint { bind_address, port: 0, ..TcpEndpoint::default() };
@@ -347,6 +343,26 @@ async fn only_root_of_this_machine_may_just_listen() {
         let heard = tokio::time::timeout(PATIENCE, silent.read(&mut [0; 64])).await;
         assert_eq!(heard.unwrap().unwrap() > 0, origin == Origin::Own, "{origin:?}");
     }
+}
+
+#[tokio::test]
+async fn a_client_on_a_busy_machine_has_time_for_its_first_call() {
+    let server = TestServer::plain().await;
+    let endpoint = TcpEndpoint {
+        bind_address: Some("127.0.0.1".to_owned()),
+        port: 0,
+        ..TcpEndpoint::default()
+    };
+    let listener = Listener::tcp(endpoint, Arc::new(Plain)).await.unwrap();
+    let listener = listener.knowing(Arc::new(|_, _| Origin::Foreign.into()));
+    let address = (std::net::Ipv4Addr::LOCALHOST, listener.port().unwrap());
+    let (table, limits) = (Arc::new(server.programs()), ListenerLimits::default());
+    listener.serve(table, server.connections.clone(), limits, server.stop.clone());
+    let mut client = tokio::net::TcpStream::connect(address).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(12)).await;
+    client.write_all(&call(2, ID, ECHO, &"late".to_owned().to_bytes())).await.unwrap();
+    let heard = tokio::time::timeout(PATIENCE, client.read(&mut [0; 64])).await;
+    assert!(heard.unwrap().unwrap() > 0);
 }
 
 #[tokio::test]
