@@ -170,8 +170,8 @@ impl Comparison<'_> {
             } else if here < global.op_version {
                 let pool = global.op_version;
                 tracing::warn!(
-                    "glusterd.info has op-version {here}, and the pool's {pool} counts: that of a pool of \
-                     several nodes cannot be lowered in the files"
+                    "glusterd.info has op-version {here}, and the pool's {pool} counts. Either it was raised \
+                     while this node was away, or the file was edited, which lowers it only on a node that is alone"
                 );
             }
         }

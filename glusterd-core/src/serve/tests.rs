@@ -140,6 +140,18 @@ impl TestServer {
         Client::connect_listening(&endpoint, PATIENCE).await.unwrap()
     }
 
+    /// Over TCP, to a listener that takes everybody for `origin`.
+    async fn stream_from(&self, origin: Origin, limits: ListenerLimits) -> tokio::net::TcpStream {
+        let bind_address = Some("127.0.0.1".to_owned());
+        let endpoint = TcpEndpoint { bind_address, port: 0, ..TcpEndpoint::default() };
+        let listener = Listener::tcp(endpoint, Arc::new(Plain)).await.unwrap();
+        let listener = listener.knowing(Arc::new(move |_, _| origin.into()));
+        let address = (std::net::Ipv4Addr::LOCALHOST, listener.port().unwrap());
+        let table = Arc::new(self.programs());
+        listener.serve(table, self.connections.clone(), limits, self.stop.clone());
+        tokio::net::TcpStream::connect(address).await.unwrap()
+    }
+
     async fn stream(&self) -> UnixStream {
         UnixStream::connect(self.path()).await.unwrap()
     }
@@ -332,14 +344,7 @@ async fn only_root_of_this_machine_may_just_listen() {
     let brief = Duration::from_millis(50);
     let limits = ListenerLimits { first_record_time: brief, ..ListenerLimits::default() };
     for origin in [Origin::Foreign, Origin::Member, Origin::Own] {
-        let bind_address = Some("127.0.0.1".to_owned());
-        let endpoint = TcpEndpoint { bind_address, port: 0, ..TcpEndpoint::default() };
-        let listener = Listener::tcp(endpoint, Arc::new(Plain)).await.unwrap();
-        let listener = listener.knowing(Arc::new(move |_, _| origin.into()));
-        let address = (std::net::Ipv4Addr::LOCALHOST, listener.port().unwrap());
-        let table = Arc::new(server.programs());
-        listener.serve(table, server.connections.clone(), limits, server.stop.clone());
-        let mut silent = tokio::net::TcpStream::connect(address).await.unwrap();
+        let mut silent = server.stream_from(origin, limits).await;
         let heard = tokio::time::timeout(PATIENCE, silent.read(&mut [0; 64])).await;
         assert_eq!(heard.unwrap().unwrap() > 0, origin == Origin::Own, "{origin:?}");
     }
@@ -348,17 +353,7 @@ async fn only_root_of_this_machine_may_just_listen() {
 #[tokio::test]
 async fn a_client_on_a_busy_machine_has_time_for_its_first_call() {
     let server = TestServer::plain().await;
-    let endpoint = TcpEndpoint {
-        bind_address: Some("127.0.0.1".to_owned()),
-        port: 0,
-        ..TcpEndpoint::default()
-    };
-    let listener = Listener::tcp(endpoint, Arc::new(Plain)).await.unwrap();
-    let listener = listener.knowing(Arc::new(|_, _| Origin::Foreign.into()));
-    let address = (std::net::Ipv4Addr::LOCALHOST, listener.port().unwrap());
-    let (table, limits) = (Arc::new(server.programs()), ListenerLimits::default());
-    listener.serve(table, server.connections.clone(), limits, server.stop.clone());
-    let mut client = tokio::net::TcpStream::connect(address).await.unwrap();
+    let mut client = server.stream_from(Origin::Foreign, ListenerLimits::default()).await;
     tokio::time::sleep(Duration::from_secs(12)).await;
     client.write_all(&call(2, ID, ECHO, &"late".to_owned().to_bytes())).await.unwrap();
     let heard = tokio::time::timeout(PATIENCE, client.read(&mut [0; 64])).await;
