@@ -39,7 +39,6 @@ const BUSY_RETRY: Duration = Duration::from_secs(1);
 const PREDECESSOR_TIMEOUT: Duration = Duration::from_secs(3);
 const PREDECESSOR_PAUSE: Duration = Duration::from_millis(50);
 const USER_TIMEOUT_MS: u32 = 42_000;
-const SECURITY_TIMEOUT: Duration = Duration::from_secs(10);
 /// After accepting failed for want of descriptors or memory.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -228,7 +227,7 @@ impl Listener {
                 warn!(peer = %ends.0, "too many connections, this one is closed");
                 continue;
             };
-            let opened = accepted.open();
+            let opened = accepted.open(limits.first_record_time);
             let (mut service, admission) = (service.clone(), admission.clone());
             tokio::spawn(async move {
                 let waits = service.borrow().is_none();
@@ -271,8 +270,9 @@ impl Listener {
 }
 
 impl Accepted {
-    /// What is left to do before records flow; done in the connection's own task.
-    async fn open(self) -> Option<Box<dyn Stream>> {
+    /// What is left to do before records flow; done in the connection's own task. It may wait for the client's
+    /// first bytes, `patience` at most.
+    async fn open(self, patience: Duration) -> Option<Box<dyn Stream>> {
         let (stream, address, keepalive, security) = match self {
             Accepted::Unix(stream) => return Some(Box::new(stream)),
             Accepted::Tcp(stream, peer, keepalive, security) => (stream, peer, keepalive, security),
@@ -281,7 +281,7 @@ impl Accepted {
             debug!(peer = %address, %error, "connection gone before it was served");
             return None;
         }
-        match timeout(SECURITY_TIMEOUT, security.secure(stream)).await.ok()? {
+        match timeout(patience, security.secure(stream)).await.ok()? {
             Ok(stream) => stream,
             // A member that dials several masters at once hangs up on all but one.
             Err(error) if matches!(error.kind(), NotConnected | ConnectionReset) => None,

@@ -351,16 +351,6 @@ async fn only_root_of_this_machine_may_just_listen() {
 }
 
 #[tokio::test]
-async fn a_client_on_a_busy_machine_has_time_for_its_first_call() {
-    let server = TestServer::plain().await;
-    let mut client = server.stream_from(Origin::Foreign, ListenerLimits::default()).await;
-    tokio::time::sleep(Duration::from_secs(12)).await;
-    client.write_all(&call(2, ID, ECHO, &"late".to_owned().to_bytes())).await.unwrap();
-    let heard = tokio::time::timeout(PATIENCE, client.read(&mut [0; 64])).await;
-    assert!(heard.unwrap().unwrap() > 0);
-}
-
-#[tokio::test]
 async fn a_slow_sender_is_served() {
     let server = TestServer::plain().await;
     let mut peer = Framed::new(server.stream().await, RecordCodec::default());

@@ -472,3 +472,14 @@ fn a_strangers_question_crashes_no_helper_daemon() {
     assert!(field.must(1, "volume status v quotad mem").contains("Arena"));
     assert_eq!(quotad(), before);
 }
+
+/// Both the look at a connection's first bytes and the wait for its first record have a limit.
+#[test]
+fn a_client_on_a_busy_machine_has_time_for_its_first_call() {
+    let field = Field::pool(Plan::of(Backend::Local, 1), 1);
+    let script = "import socket\n\
+                  late = socket.create_connection(('node1', 24007), timeout=13)\n\
+                  try: late.recv(1)\n\
+                  except TimeoutError: print('open')";
+    assert_eq!(must(&field.client, script), "open\n");
+}
