@@ -5,7 +5,7 @@
 use super::bricks::{PlacedBrick, WantedBricks, overridden, parse_bricks, refuse_former_files};
 use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus};
 use super::graphs::VolumeGraphs;
-use super::motion::{blame_new, mark_new};
+use super::motion::{blame_new, expect_new, mark_new};
 use crate::model::{Brick, BrickSpec, Kind, Layout, Refusal, Status, Volume};
 use crate::ops::{Access, AwaitClients, CommandHooks, Commit, Operation, PlanContext};
 use crate::options::set_client_threads;
@@ -224,6 +224,10 @@ impl Operation for AddBrick {
         mark_new(cx, &after, &placed, !empty.is_empty(), self.force).await?;
         if !empty.is_empty() {
             blame_new(cx, &after, empty, false).await?;
+            // The former copies are no quorum by themselves. The mount of `blame_new` must not wait, so this comes after it.
+            if 2 * volume.layout.leaf() < after.layout.leaf() {
+                expect_new(cx, &placed).await;
+            }
         }
         common::put_id(cx.view, &self.volume, reply);
         Ok(Some(Commit {

@@ -90,6 +90,10 @@ impl<'a> WantedBricks<'a> {
 
     /// Looks the bricks' hosts up, and refuses bricks of one subvolume that share a host.
     pub async fn check_hosts(&self, cx: &PlanContext<'_>) -> Result<HostTable, Refusal> {
+        // A path is a line of the volume's files.
+        if self.bricks.iter().any(|brick| brick.path.contains(['\n', '\r'])) {
+            return Err(Refusal::staged("The path of a brick must not have a line break"));
+        }
         let named = self.bricks.iter().map(|brick| &brick.host);
         let names: Vec<String> = named.chain(self.beside).cloned().collect();
         let hosts = HostTable::look_up(cx, &names).await?;

@@ -16,7 +16,7 @@ use async_trait::async_trait;
 use std::time::Duration;
 
 /// `gf_xl_afr_op_t` (libglusterfs/src/glusterfs/glusterfs.h).
-mod op {
+pub mod op {
     pub const INDEX: u32 = 1;
     pub const FULL: u32 = 2;
     pub const INDEX_SUMMARY: u32 = 3;

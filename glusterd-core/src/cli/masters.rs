@@ -2,9 +2,10 @@
 //!
 //! An option of our own, see `options/own.rs`; the texts are, too.
 
-use crate::membership::{master_names, member};
+use crate::membership::member;
 use crate::model::Refusal;
 use crate::options::MASTERS;
+use crate::options::master_names;
 use crate::store::View;
 use std::collections::BTreeSet;
 

@@ -19,6 +19,7 @@ mod graphs;
 mod heal;
 mod hosts;
 mod info;
+mod last_copy;
 mod masters;
 mod motion;
 #[cfg(test)]
@@ -56,6 +57,7 @@ mod wish;
 
 pub use bitrot::op as bitrot_form;
 pub use client_work::{HEAL_TOOL, OUTPUT, QUOTA_USAGE, REPLICATION_KEYS};
+pub use heal::op as heal_form;
 pub use hosts::refuse_unknown_host;
 pub use quota::form as quota_form;
 pub use rename_node::RENAME_NODE;

@@ -9,7 +9,7 @@ use super::graphs::facts;
 use super::set::question;
 use crate::health::DisconnectedMount;
 use crate::model::{DefragStatus, NodeId, Refusal, Task, TaskKind, Volume};
-use crate::ops::{BlameEmpty, GetOptionFacts, MarkBricks, MarkEmpty, PlanContext};
+use crate::ops::{BlameEmpty, ExpectBricks, GetOptionFacts, MarkBricks, MarkEmpty, PlanContext};
 use crate::options::{Needs, NodeFacts};
 use crate::volgen::{Spec, Wire, graph};
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ const MOVES_SAFELY: u32 = 30_600;
 /// Marks new bricks before they are committed: a started volume's nodes launch them as soon as they see them,
 /// and refuse what is not marked.
 ///
-/// `after`: the volume with them. `are_copies`: they join sets of copies, and [`blame_new`] has to follow.
+/// `after`: the volume with them. `are_copies`: they join sets of copies, and [`blame_new`] is needed too.
 pub async fn mark_new(
     cx: &PlanContext<'_>,
     after: &Volume,
@@ -58,6 +58,14 @@ pub async fn blame_new(
     let volfile = client.map_err(|error| Refusal::staged(error.reason))?.text();
     let blame = BlameEmpty { volume: after.name.to_string(), volfile, ids: empty, replaced };
     done_here(cx, blame).await
+}
+
+/// Has clients wait for these bricks when they hear of them. Meanwhile they go on with the bricks that they have.
+pub async fn expect_new(cx: &PlanContext<'_>, placed: &[PlacedBrick]) {
+    let expected = by_node(placed).into_iter().map(|(node, bricks)| {
+        (node, ExpectBricks { paths: bricks.into_iter().map(|(_, path)| path).collect() })
+    });
+    let _late_at_worst = cx.ask_each(expected.collect()).await;
 }
 
 /// Host and path of each node's bricks.

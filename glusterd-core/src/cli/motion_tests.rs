@@ -614,3 +614,20 @@ fn a_node_that_refuses_is_named_in_stocks_words() {
     let replace = replace("GF_REPLACE_OP_COMMIT_FORCE", "h1:/b0", "h2:/new");
     assert_eq!(refused(&replace, &pool(replicated(2), 2, |_| ())), want);
 }
+
+/// A reset that is cut off must not leave an empty brick that starts and that nobody heals.
+#[test]
+fn a_brick_is_not_marked_for_a_reset_before_the_others_blame_it() {
+    let op = replace("GF_RESET_OP_COMMIT_FORCE", "h1:/b0", "h1:/b0");
+    let nodes = ScriptedNodes::new(|node, request| match request {
+        NodeRequest::Status(_) => {
+            let runs = BrickStatus { path: "/b1".into(), online: true, ..Default::default() };
+            NodeResponse::Status(NodeStatus { bricks: vec![runs], services: vec![] })
+        }
+        NodeRequest::BlameEmpty(_) => NodeResponse::Refused { text: "cut".into(), errno: 0 },
+        NodeRequest::MarkBricks(_) => panic!("marked first"),
+        _ => respond(node, request),
+    });
+    let (text, _) = commit_on(&nodes, &op, &pool(replicated(2), 2, |_| {})).unwrap_err();
+    assert!(text.contains("cut"), "{text}");
+}

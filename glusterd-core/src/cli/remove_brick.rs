@@ -6,6 +6,7 @@ use super::common::{
     self, CommandArgs, PRE_VALIDATION, PoolStatus, STAGING, blamed, handler_volume,
 };
 use super::hosts::find_bricks;
+use super::last_copy::refuse_last_copies;
 use super::motion::{new_task, refuse_unfit_clients};
 use super::remove_layout::{Leaving, layout_after, leaving};
 use super::replication::refuse_while_replicating;
@@ -252,7 +253,10 @@ impl Operation for RemoveBrick {
                 self.check_commit(cx.view, volume, &leaving)?;
                 self.remove(volume, &leaving)
             }
-            RemovalAction::Force => self.remove(volume, &leaving),
+            RemovalAction::Force => {
+                refuse_last_copies(cx, volume, &leaving.positions).await?;
+                self.remove(volume, &leaving)
+            }
         };
         common::put_id(cx.view, &self.volume, reply);
         let with_task = if self.action == RemovalAction::Start { &after } else { &**volume };

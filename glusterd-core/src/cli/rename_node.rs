@@ -6,12 +6,11 @@
 
 use super::common::{CommandArgs, shown_host};
 use super::table::{CommandRow, row};
-use crate::membership::master_names;
 use crate::model::{
     Global, HostRename, NodeId, Peer, Refusal, SweepChange, Volume, VolumeSnapshot,
 };
 use crate::ops::{Access, Commit, FindMember, Operation, PlanContext};
-use crate::options::{MASTERS, RECORDS_MAX};
+use crate::options::{RECORDS_MAX, rename_master};
 use crate::rpc::Dict;
 use crate::store::{Edit, View};
 use async_trait::async_trait;
@@ -147,20 +146,6 @@ fn renamed(volume: &Volume, rename: &HostRename) -> Option<Volume> {
     rename.apply(&mut after).then_some(after)
 }
 
-/// The masters that an administrator has named by the former name.
-fn with_masters(global: &Global, rename: &HostRename) -> Option<Global> {
-    let named: Vec<String> =
-        master_names(global.options.value(MASTERS)?).map(str::to_owned).collect();
-    let after = rename.names(&named);
-    if after == named {
-        return None;
-    }
-    let mut global = global.clone();
-    global.options.set(MASTERS, after.join(","));
-    global.version += 1;
-    Some(global)
-}
-
 /// Pure.
 fn commit(view: &View, rename: HostRename) -> Commit {
     let mut edits = Vec::new();
@@ -179,7 +164,7 @@ fn commit(view: &View, rename: HostRename) -> Commit {
     let volumes: Vec<Volume> =
         view.volumes.values().filter_map(|volume| renamed(volume, &rename)).collect();
     let converge = volumes.iter().map(|volume| volume.name.clone()).collect();
-    let mut global = with_masters(&view.global, &rename);
+    let mut global = rename_master(&view.global, &rename);
     if volumes.len() > RECORDS_MAX {
         let global = global.get_or_insert_with(|| Global::clone(&view.global));
         global.sweep(SweepChange::Rename(rename));
@@ -217,6 +202,7 @@ mod tests {
     use crate::model::ThinArbiter;
     use crate::ops::NodeResponse;
     use crate::ops::scripted::ScriptedNodes;
+    use crate::options::MASTERS;
     use crate::supervise::sample::{ME, OTHER, view, volume, with_other};
 
     fn pool() -> View {

@@ -9,6 +9,7 @@
 use super::bricks::{PlacedBrick, WantedBricks, refuse_former_files};
 use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, blamed, handler_volume};
 use super::hosts::{HostTable, find_brick};
+use super::last_copy::refuse_last_copies;
 use super::motion::{blame_new, mark_new};
 use super::replication::refuse_while_replicating;
 use crate::model::{Brick, BrickSpec, DefragStatus, Kind, NodeId, Refusal, Volume, overlaps};
@@ -219,21 +220,36 @@ impl ReplaceBrick {
             refuse_former_files(std::slice::from_ref(&placed))?;
         }
         self.check_sources(cx, volume, at).await?;
+        refuse_last_copies(cx, volume, &[at]).await?;
         let after = self.after(volume, at, &placed);
-        let empty = match volume.layout.kind {
-            Kind::Replicate => vec![old.id.clone()],
-            Kind::Distribute | Kind::Disperse => vec![],
-        };
-        mark_new(cx, &after, &[placed], !empty.is_empty(), self.force()).await?;
-        if !empty.is_empty() {
-            if !self.resets() && cx.view.alive.contains(&old.node) {
+        self.mark(cx, &after, old, placed).await?;
+        Ok(Some(Commit::next_version(after)))
+    }
+
+    /// Marks the new brick as the volume's, and a copy as empty.
+    async fn mark(
+        &self,
+        cx: &PlanContext<'_>,
+        after: &Volume,
+        old: &Brick,
+        placed: PlacedBrick,
+    ) -> Result<(), Refusal> {
+        let is_copy = after.layout.kind == Kind::Replicate;
+        let blame = || blame_new(cx, after, vec![old.id.clone()], true);
+        if is_copy && self.resets() {
+            // The volume has this brick already: once it is marked it can be started, also if this command is cut off.
+            blame().await?;
+        }
+        mark_new(cx, after, &[placed], is_copy, self.force()).await?;
+        if is_copy && !self.resets() {
+            if cx.view.alive.contains(&old.node) {
                 // A node that cannot mount refuses before a brick is stopped.
-                blame_new(cx, &after, vec![], true).await?;
+                blame_new(cx, after, vec![], true).await?;
                 self.suspend(cx, old).await;
             }
-            blame_new(cx, &after, empty, true).await?;
+            blame().await?;
         }
-        Ok(Some(Commit::next_version(after)))
+        Ok(())
     }
 
     /// While the old brick runs it answers for the new one: healing finds it whole, and forgets what the new one lacks.

@@ -72,7 +72,7 @@ impl Operation for StartVolume {
     }
 }
 
-/// A volume that was renamed in the files is in the pool under both names. Two processes on one folder share no locks, and
+/// A volume whose folder was copied in the files is in the pool under both names. Two processes on one folder share no locks, and
 /// the mark of the folder does not keep them apart, since both volumes have the same id.
 fn refuse_served_bricks(view: &View, volume: &Volume) -> Result<(), Refusal> {
     let shares_brick = |other: &Volume| {

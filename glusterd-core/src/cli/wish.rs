@@ -9,14 +9,12 @@ use super::placing::{Placement, RootPlace, VolumeWish, place};
 use super::table::{CommandRow, row};
 use crate::model::{NodeId, Refusal};
 use crate::ops::{Access, Commit, GetRoots, Operation, PlanContext, RootSpace};
+use crate::options::PROMISED;
 use crate::rpc::Dict;
 use crate::store::{Edit, View};
 use async_trait::async_trait;
 
 pub static WISH_VOLUME: CommandRow = row!(0, "WISH_VOLUME", WishVolume);
-
-/// Option with the bytes that the volume was promised in each of its bricks.
-const PROMISED: &str = "user.promised-bytes";
 
 pub struct WishVolume {
     volume: String,

@@ -6,15 +6,76 @@
 //! is, and so does one that the backup does not have. See docs/decisions/0081.
 
 use super::reconcile::taken_volume;
-use crate::model::{Brick, Global, SnapshotName, Volume, VolumeName, VolumeSnapshot};
+use crate::model::{
+    Brick, Global, HostRename, Peer, SnapshotName, Volume, VolumeName, VolumeSnapshot,
+};
+use crate::options::rename_master;
+use crate::store::View;
+use crate::store::keys::{CONFIG, RecordKind};
 use crate::store::records::{self, decode_volume, encode_volume};
 use crate::store::transfer::Records;
+use coord_api::Key;
 use std::collections::BTreeSet;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 /// Changes that other nodes may have seen and this one missed while it was away.
 const MISSED_MAX: u32 = 1000;
+
+/// Nodes keep the names that their bricks have got since the backup: the former ones may lead nowhere by now, and
+/// clients would lose those bricks. Returns the changes of name. To be done before versions are changed.
+pub fn keep_names(records: &mut Records, files: &View) -> Vec<HostRename> {
+    let mut renames = Vec::new();
+    for known in files.volumes.values() {
+        let saved = records.values.get(records.pool.volume(&known.name).name());
+        let Some((saved, _)) = saved.and_then(|value| decode_volume(value).ok()) else { continue };
+        // The files may be older than the backup.
+        for brick in
+            saved.bricks.iter().filter(|_| saved.id == known.id && saved.version < known.version)
+        {
+            let now = known.bricks.iter().find(|now| now.reference() == brick.reference());
+            let Some(now) = now.filter(|now| now.host != brick.host) else { continue };
+            let rename =
+                HostRename { node: brick.node.0, from: brick.host.clone(), to: now.host.clone() };
+            if !renames.contains(&rename) {
+                renames.push(rename);
+            }
+        }
+    }
+    renames.iter().for_each(|rename| rename_node(records, rename));
+    renames
+}
+
+fn rename_node(saved: &mut Records, rename: &HostRename) {
+    let pool = saved.pool;
+    for (name, value) in &mut saved.values {
+        let Ok(key) = Key::new(&CONFIG, name) else { continue };
+        let renamed = match pool.holds(&key) {
+            RecordKind::Peer => {
+                let peer = records::decode::<Peer>(value).ok().filter(|it| it.id.0 == rename.node);
+                peer.map(|peer| {
+                    records::encode(&Peer { hostnames: rename.names(&peer.hostnames), ..peer })
+                })
+            }
+            RecordKind::Global => {
+                let global = records::decode::<Global>(value).ok();
+                global.and_then(|it| rename_master(&it, rename)).map(|it| records::encode(&it))
+            }
+            RecordKind::Volume => decode_volume(value).ok().and_then(|(mut volume, swept)| {
+                rename.apply(&mut volume).then(|| encode_volume(&volume, swept))
+            }),
+            RecordKind::Snapshot => {
+                records::decode(value).ok().and_then(|mut it: VolumeSnapshot| {
+                    rename.apply(Arc::make_mut(&mut it.volume)).then(|| records::encode(&it))
+                })
+            }
+            _ => None,
+        };
+        if let Some(renamed) = renamed {
+            *value = renamed.into();
+        }
+    }
+}
 
 /// `known`: the volumes as this node last acted on them. Returns those that stay as they are.
 pub fn count_as_newer<'a>(
@@ -132,6 +193,24 @@ mod tests {
         let paths: Vec<&str> = restored.bricks.iter().map(|brick| brick.path.as_str()).collect();
         assert_eq!((restored.status, &paths[..], !kept.is_empty()), want);
         assert_eq!(records.values["x"], "y");
+    }
+
+    #[test]
+    fn a_node_keeps_the_name_that_it_has_got_since() {
+        let check = |version: u32, want: &str| {
+            let saved = Volume { version: 3, ..sample::volume("v", &["/b"]) };
+            let mut known = Volume { version, ..saved.clone() };
+            known.bricks[0].host = "new".into();
+            let (id, state) = (sample::ME, crate::model::PeerState::Befriended);
+            let peer = records::encode(&Peer { id, hostnames: vec!["h".into()], state });
+            let mut records = backup(&[&saved]);
+            records.values.insert(POOL.peer(id).name().to_owned(), peer.into());
+            let told = keep_names(&mut records, &sample::view(vec![known]));
+            assert_eq!(Vec::from_iter(&records.nodes()[&id]), [want]);
+            assert_eq!(told.len(), usize::from(want == "new"));
+        };
+        check(4, "new");
+        check(2, "h");
     }
 
     #[test]

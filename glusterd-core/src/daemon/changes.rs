@@ -52,7 +52,10 @@ impl Comparison<'_> {
             _ => {}
         }
         for changed in volumes {
-            self.volume(changed, &mut found).await?;
+            match self.renaming(&changed.what) {
+                Some(renaming) => self.renamed(&renaming, changed, &mut found),
+                None => self.volume(changed, &mut found).await?,
+            }
         }
         self.snapshots(changes, &mut found).await?;
         self.global(changes.options.as_ref(), op_version, &mut found).await?;
@@ -81,7 +84,7 @@ impl Comparison<'_> {
             there: if is_same { *now } else { there.map(state) },
             taken: self.taken(&self.versioned.pool.taken(name)).await?,
         };
-        Ok(match judge(sides, |state| view.deleted.has(VolumeId(state.id))) {
+        Ok(match judge(sides, |state| view.deleted.has(VolumeId(state.id), name.as_str())) {
             // Somebody may have removed the folders by hand.
             Verdict::Delete if self.files.volumes.is_empty() => Verdict::Undecided,
             Verdict::Take if files.zip(there).is_some_and(|(a, b)| has_missed_limits(a, b)) => {

@@ -64,7 +64,9 @@ impl Takeover {
     fn differs(&self, view: &View, changed: &Changed<VolumeName>) -> bool {
         let state = |volume: &Arc<Volume>| volume_state(volume, view.op_version());
         let there = view.volumes.get(&changed.what);
-        let is_deleted = changed.now.is_some_and(|now| view.deleted.has(VolumeId(now.id)));
+        let is_deleted = changed
+            .now
+            .is_some_and(|now| view.deleted.has(VolumeId(now.id), changed.what.as_str()));
         match there {
             None => !is_deleted,
             Some(there) => {

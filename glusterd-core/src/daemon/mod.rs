@@ -30,6 +30,7 @@ mod peer_machine;
 mod reconcile;
 mod regenerate;
 mod relocate;
+mod renamed_volumes;
 mod replace;
 mod restore;
 mod security;

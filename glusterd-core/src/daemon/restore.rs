@@ -2,14 +2,14 @@
 
 use super::address::stopped_store;
 use super::answer::CommandAnswer;
-use super::backup::{count_as_newer, keep_others, keep_snapshots};
+use super::backup::{count_as_newer, keep_names, keep_others, keep_snapshots};
 use super::dump_file::load;
 use super::force::nobody_has_gone_on;
 use super::machine::machine;
 use super::relocate::{LOCAL, Relocation};
 use crate::membership::{Identity, IdentityFiles, noted_generation, noted_node, noted_pool};
 use crate::mirror::Mirror;
-use crate::model::{NodeId, SnapshotName, VolumeName};
+use crate::model::{HostRename, NodeId, SnapshotName, VolumeName};
 use crate::store::transfer::Records;
 use crate::store::{Pool, PoolMembership};
 use anyhow::{Context, bail};
@@ -68,14 +68,14 @@ impl Relocation {
         };
         let (pool, kept_text) = (records.pool.0, kept.told());
         let snapshots: Vec<&str> = kept.snapshots.iter().map(SnapshotName::as_str).collect();
-        let returned = &kept.returned;
+        let (renamed, returned) = (&kept.renamed, &kept.returned);
         let kept: Vec<&str> = kept.volumes.iter().map(VolumeName::as_str).collect();
         Ok(CommandAnswer {
             text: format!(
                 "pool {pool}: {count} records, {changed} of them written to {url}, compared: equal\n{kept_text}{next}"
             ),
             fields: json!({"pool": pool, "records": count, "written": changed, "to": url, "kept": kept,
-                "kept_snapshots": snapshots, "returned": returned, "next": next.trim_end()}),
+                "kept_snapshots": snapshots, "renamed": renamed, "returned": returned, "next": next.trim_end()}),
         })
     }
 
@@ -88,6 +88,7 @@ impl Relocation {
     ) -> anyhow::Result<KeptAtRestore> {
         let mirror = Mirror::new(self.settings.workdir.clone(), None);
         let files = tokio::task::spawn_blocking(move || mirror.load(NodeId::fresh())).await?.view;
+        let renamed = keep_names(records, &files);
         let mut volumes = count_as_newer(records, files.volumes.values());
         let mut snapshots = BTreeSet::new();
         if is_own_pool {
@@ -102,7 +103,7 @@ impl Relocation {
             let gone = records.nodes().into_iter().filter(|(node, _)| has_gone(node));
             returned.extend(gone.filter_map(|(_, names)| names.into_iter().next()));
         }
-        Ok(KeptAtRestore { volumes, snapshots, returned })
+        Ok(KeptAtRestore { volumes, snapshots, renamed, returned })
     }
 
     /// Another node would begin a pool of its own, and set the restored store aside.
@@ -164,6 +165,7 @@ impl Relocation {
 struct KeptAtRestore {
     volumes: BTreeSet<VolumeName>,
     snapshots: BTreeSet<SnapshotName>,
+    renamed: Vec<HostRename>,
     /// Names of nodes that were detached since the backup, and are members again.
     returned: Vec<String>,
 }
@@ -184,6 +186,9 @@ impl KeptAtRestore {
                  is to come back, run 'gluster peer detach {name} force' as soon as the daemons run\n"
             )
         });
-        volumes.chain(snapshots).chain(returned).collect()
+        let renamed = self.renamed.iter().map(|HostRename { from, to, .. }| {
+            format!("node {from}: called {to} since the backup; it keeps that name\n")
+        });
+        volumes.chain(snapshots).chain(renamed).chain(returned).collect()
     }
 }

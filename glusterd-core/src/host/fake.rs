@@ -152,6 +152,10 @@ impl Host for FakeHost {
         Ok(self.state.lock().faults.usage.get(path).copied().unwrap_or(ROOMY))
     }
 
+    async fn unhealed_file(&self, path: &str, _: &[String]) -> io::Result<Option<Uuid>> {
+        self.fs.device(path).map(|_| None)
+    }
+
     async fn process_usage(&self, pid: i32) -> Option<ProcessUsage> {
         self.state.lock().processes.contains_key(&pid).then(ProcessUsage::default)
     }

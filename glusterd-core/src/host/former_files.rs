@@ -14,9 +14,11 @@ const ENTRIES_MAX: usize = 1000;
 
 /// The name of a file or folder in `brick` that a volume has made, unless an administrator vouches for them.
 pub(super) fn former_file(brick: &str) -> Option<String> {
-    if is_vouched_for(brick) {
-        return None;
-    }
+    if is_vouched_for(brick) { None } else { file_of_volume(brick) }
+}
+
+/// The name of a file or folder in `brick` that a volume has made.
+pub(super) fn file_of_volume(brick: &str) -> Option<String> {
     let entries = std::fs::read_dir(brick).ok()?.flatten().take(ENTRIES_MAX);
     let mut names = entries.filter_map(|entry| entry.file_name().into_string().ok());
     names.find(|name| {

@@ -15,6 +15,7 @@ mod filters;
 mod former_files;
 mod fs;
 mod fs_detail;
+mod heal_index;
 mod hooks;
 mod mount_broker;
 mod mount_rules;
@@ -105,6 +106,9 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// Room on the file system of a brick, and how many of its files wait to be healed, counted up to
     /// `to_heal_max`.
     async fn brick_usage(&self, path: &str, to_heal_max: usize) -> io::Result<BrickUsage>;
+
+    /// The gfid of a file or folder of a brick of which all the bricks with these ids lack something.
+    async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>>;
 
     /// `None`: it has ended.
     async fn process_usage(&self, pid: i32) -> Option<ProcessUsage>;

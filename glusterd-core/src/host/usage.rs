@@ -1,17 +1,14 @@
 //! What bricks and processes use of this machine: room of a file system, entries that wait to be healed,
 //! memory and processor time.
 //!
-//! Looking changes nothing. Facts: the index translator links a file by its gfid into
-//! `.glusterfs/indices/xattrop` while a copy of it lacks something, beside one called `xattrop-UUID`
-//! (xlators/features/index, v10.3); a dispersed volume links it there too while it is written; proc(5).
+//! Looking changes nothing. Facts: a dispersed volume links a file into the heal index also while it is written; proc(5).
 
+use super::heal_index::{indexed, path_of};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, SystemTime};
 use uuid::Uuid;
 
-/// Where a brick notes what has to be healed.
-const INDEX: &str = ".glusterfs/indices/xattrop";
 /// A running brick writes it at the interval of `storage.health-check-interval`.
 const HEALTH_CHECK: &str = ".glusterfs/health_check";
 /// Of a dispersed file: two big-endian counters of changes that were begun and have not reached all bricks.
@@ -50,18 +47,9 @@ pub struct ProcessUsage {
 
 pub(super) fn brick_usage(path: &str, to_heal_max: usize) -> io::Result<BrickUsage> {
     let space = rustix::fs::statvfs(path)?;
-    let to_heal = match std::fs::read_dir(format!("{path}/{INDEX}")) {
-        Ok(entries) => {
-            let gfid = |entry: std::fs::DirEntry| Uuid::try_parse(entry.file_name().to_str()?).ok();
-            let files = entries.filter_map(Result::ok).filter_map(gfid).enumerate();
-            let waiting =
-                files.filter(|(at, gfid)| *at >= EXAMINED_MAX || !is_being_written(path, *gfid));
-            waiting.take(to_heal_max).count() as u64
-        }
-        // Bricks without copies have none.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
-        Err(error) => return Err(error),
-    };
+    let files = indexed(path)?.enumerate();
+    let waiting = files.filter(|(at, gfid)| *at >= EXAMINED_MAX || !is_being_written(path, *gfid));
+    let to_heal = waiting.take(to_heal_max).count() as u64;
     Ok(BrickUsage {
         total_bytes: space.f_blocks.saturating_mul(space.f_frsize),
         free_bytes: space.f_bfree.saturating_mul(space.f_frsize),
@@ -77,8 +65,7 @@ pub(super) fn brick_usage(path: &str, to_heal_max: usize) -> io::Result<BrickUsa
 
 /// Whether a dispersed file is in the index for the change that is under way, and for no earlier one.
 fn is_being_written(brick: &str, gfid: Uuid) -> bool {
-    let [first, second, ..] = gfid.into_bytes();
-    let file = format!("{brick}/.glusterfs/{first:02x}/{second:02x}/{gfid}");
+    let file = path_of(brick, gfid);
     let mut dirty = [0u8; 16];
     if rustix::fs::getxattr(&file, DISPERSE_DIRTY, &mut dirty[..]) != Ok(dirty.len()) {
         return false;
@@ -118,6 +105,7 @@ fn usage_of(stat: &str, status: &str, uptime: &str) -> Option<ProcessUsage> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::heal_index::INDEX;
 
     #[test]
     fn a_process_is_read_whatever_it_is_called() {

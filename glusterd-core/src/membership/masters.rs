@@ -5,7 +5,7 @@
 
 use super::own_store::{OwnStore, is_free};
 use crate::model::{Global, NodeId};
-use crate::options::MASTERS;
+use crate::options::{MASTERS, master_names};
 use crate::store::{Freshness, Store, View};
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,23 +21,19 @@ pub fn member(view: &View, name: &str) -> Option<NodeId> {
     named.or_else(|| NodeId::parse(name).filter(|id| view.peers.contains_key(id)))
 }
 
-/// The names in a value of the option.
-pub fn names(value: &str) -> impl Iterator<Item = &str> {
-    value.split(',').map(str::trim)
-}
-
 /// The named masters that are members; nobody if the nodes choose them.
 pub fn wanted(view: &View) -> Vec<NodeId> {
     let value = view.global.options.value(MASTERS).unwrap_or_default();
-    names(value).filter_map(|name| member(view, name)).collect()
+    master_names(value).filter_map(|name| member(view, name)).collect()
 }
 
 /// The pool's settings once the node is no member any more; `None` if it is not named. What is left
 /// is chosen by the nodes where an even number would stay.
 pub fn without(view: &View, node: NodeId) -> Option<Global> {
     let value = view.global.options.value(MASTERS)?;
-    let left: Vec<&str> = names(value).filter(|name| member(view, name) != Some(node)).collect();
-    if left.len() == names(value).count() {
+    let left: Vec<&str> =
+        master_names(value).filter(|name| member(view, name) != Some(node)).collect();
+    if left.len() == master_names(value).count() {
         return None;
     }
     let mut global = (*view.global).clone();

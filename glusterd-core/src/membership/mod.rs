@@ -39,7 +39,7 @@ pub use identity::{
 };
 pub use invite::{CallingEnd, RemoteDaemon, cause};
 pub use join_responder::JoinResponder;
-pub use masters::{keep_masters, member, names as master_names, without as without_master};
+pub use masters::{keep_masters, member, without as without_master};
 pub use member_client::{MemberClient, PeerPort, Unanswered};
 pub use members::{AddressOwner, Members};
 pub use outage::{Trouble, tell_outages, trouble, trouble_of_own};

@@ -76,7 +76,7 @@ fn judge(store: &Store, view: &View, node: NodeId, volumes: &[StockVolume], is_b
 fn why_held(view: &View, node: NodeId, volumes: &[StockVolume]) -> Option<String> {
     let is_later = |there: &&StockVolume| match view.volumes.values().find(|it| it.id == there.id) {
         Some(here) => here.version < there.version,
-        None => !view.deleted.has(there.id),
+        None => !view.deleted.has(there.id, there.name.as_str()),
     };
     let later: Vec<&str> = volumes.iter().filter(is_later).map(|it| it.name.as_str()).collect();
     let name = view.peers.get(&node)?.hostnames.first()?;

@@ -3,11 +3,12 @@
 use super::disk;
 use super::note::{Note, names_digest};
 use super::tree::{Mirror, Report};
-use crate::model::{NodeId, Volume, VolumeName};
+use crate::model::{NodeId, Volume, VolumeId, VolumeName};
 use crate::store::View;
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
+use uuid::Uuid;
 
 const NOTE: &str = "coordination/mirror.info";
 const TRASH: &str = "trash";
@@ -67,6 +68,7 @@ impl Mirror {
         report: &mut Report,
     ) {
         let names: BTreeSet<VolumeName> = view.volumes.keys().cloned().collect();
+        let own = &(own | &self.given_up(own, view));
         note.own = &names | own;
         self.write_note(note, report);
         let gone = own.difference(&names).cloned();
@@ -76,6 +78,23 @@ impl Mirror {
         report.note(&trash, disk::make(&trash));
         note.trash = self.trash_time();
         self.write_note(note, report);
+    }
+
+    /// Folders of others whose volumes the pool has decided against. The next start would ask about them again, and
+    /// start their bricks meanwhile.
+    fn given_up(&self, own: &BTreeSet<VolumeName>, view: &View) -> BTreeSet<VolumeName> {
+        let folders = disk::names(&self.work.join("vols"));
+        let is_given_up = |name: &VolumeName| {
+            let id = || self.id_in_folder(name).and_then(|id| Uuid::try_parse(&id).ok());
+            !own.contains(name)
+                && id().is_some_and(|id| view.deleted.has(VolumeId(id), name.as_str()))
+        };
+        folders.iter().filter_map(|name| VolumeName::parse(name)).filter(is_given_up).collect()
+    }
+
+    fn id_in_folder(&self, name: &VolumeName) -> Option<String> {
+        let info = fs::read_to_string(self.folder(name).join("info")).ok()?;
+        info.lines().find_map(|line| line.strip_prefix("volume-id=")).map(str::to_owned)
     }
 
     /// Notes what is about to be written.
@@ -117,10 +136,9 @@ impl Mirror {
     /// there is no such folder any more.
     fn discard(&self, name: &VolumeName, report: &mut Report) -> bool {
         let dir = self.folder(name);
-        let info = fs::read_to_string(dir.join("info")).unwrap_or_default();
-        let id = info.lines().find_map(|line| line.strip_prefix("volume-id="));
+        let id = self.id_in_folder(name);
         let trash = self.work.join(TRASH);
-        let grave = trash.join(format!("{}.deleted", id.unwrap_or(name.as_str())));
+        let grave = trash.join(format!("{}.deleted", id.as_deref().unwrap_or(name.as_str())));
         let gone = report.note(&dir, disk::bury(&dir, &grave)).is_some();
         if gone {
             report.volumes.insert(name.clone());

@@ -59,7 +59,7 @@ impl Loaded {
             let there = view.volumes.get(name);
             now.is_some_and(|now| match there.filter(|there| there.id.0 == now.id) {
                 Some(there) => there.version < now.version,
-                None => !view.deleted.has(VolumeId(now.id)),
+                None => !view.deleted.has(VolumeId(now.id), name.as_str()),
             })
         });
         volumes

@@ -2,7 +2,7 @@
 //!
 //! The stock CLI takes any `user.` key, and stock's daemon keeps it.
 
-/// `hourly=24,daily=7,weekly=4`; any of the three, once. `off`: none, since stock's command resets no key of this kind.
+/// `hourly=24,daily=7,weekly=4`; any of the three, once. `off`: none, since `volume reset` leaves it.
 pub const SCHEDULE: &str = "user.snapshots";
 const KEPT_MAX: usize = 256;
 const HOUR_S: u64 = 3600;

@@ -90,7 +90,7 @@ impl KeptVolumes {
             }
             // A node that was sent away has no bricks there.
             _ if known.local_bricks(now.me).next().is_none() => return None,
-            _ => now.deleted.has(known.id),
+            _ => now.deleted.has(known.id, known.name.as_str()),
         };
         let starts = found.map_or(0, |found| found.start_epoch);
         let state = found.map(|found| (found.id, found.version));

@@ -10,7 +10,7 @@
 
 use super::node::{LocalNode, no_such_volume, unwritable};
 use super::node_locks::{GLUSTERFS, MOUNT_BOUND, make_mount_folder, unmount};
-use super::request::{BlameEmpty, CallService, ResumeBrick, SuspendBrick};
+use super::request::{BlameEmpty, CallService, FindUnhealed, ResumeBrick, SuspendBrick};
 use super::response::RebalanceState;
 use crate::host::{Command, Host};
 use crate::model::{Counts, DefragStatus, Refusal, Task, Volume, VolumeName};
@@ -147,6 +147,20 @@ impl LocalNode {
             })?;
         }
         Ok(())
+    }
+
+    pub(super) fn expect_bricks(&self, paths: &[String]) {
+        self.supervisor.ports().expect(paths);
+    }
+
+    /// The gfid of the file.
+    pub(super) async fn find_unhealed(
+        &self,
+        asked: &FindUnhealed,
+    ) -> Result<Option<String>, Refusal> {
+        let found = self.host.unhealed_file(&asked.path, &asked.ids).await;
+        let gfid = found.map_err(|error| Refusal::staged(crate::host::reason(&error)))?;
+        Ok(gfid.map(|gfid| gfid.to_string()))
     }
 
     pub(super) async fn blame_empty(&self, asked: &BlameEmpty) -> Result<(), Refusal> {

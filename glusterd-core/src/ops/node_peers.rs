@@ -4,6 +4,7 @@
 
 use super::found_daemon::{look, look_for, look_for_answering, told};
 use super::node::LocalNode;
+use super::request::AwaitGone;
 use super::response::{FoundDaemon, PeerCandidate};
 use crate::membership::{self, OwnStore, RemoteDaemon};
 use crate::model::{NodeId, Peer, Refusal, daemon_port};
@@ -283,7 +284,8 @@ impl LocalNode {
     }
 
     /// A node that is up goes by itself; it is waited for, and taken out of the store if it stays.
-    pub(super) async fn await_gone(&self, node: NodeId, may_go: bool, until: Instant) {
+    pub(super) async fn await_gone(&self, asked: &AwaitGone, until: Instant) {
+        let (node, may_go) = (NodeId(asked.node), asked.may_go);
         let Some(own) = &self.own_store else { return };
         let until = until.min(Instant::now() + DEPARTURE);
         while may_go && Instant::now() < until {

@@ -179,6 +179,10 @@ requests! {{
     } -> ();
     /// Mark these brick roots as copies that lack everything.
     MarkEmpty: MarkEmpty { paths: Vec<String>, } -> ();
+    /// These bricks are about to start: let clients that ask for their ports wait for them.
+    ExpectBricks: ExpectBricks { paths: Vec<String>, } -> ();
+    /// Name a file of this brick of which the bricks with these ids all lack something.
+    FindUnhealed: FindUnhealed { path: String, ids: Vec<String>, } -> Option<String>;
     /// Make the other copies remember, through a mount of `volfile`, that the bricks with these ids lack
     /// everything.
     BlameEmpty: BlameEmpty {

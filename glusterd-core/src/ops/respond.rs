@@ -57,15 +57,15 @@ impl LocalNode {
             // Nodes that are probed or detached.
             NodeRequest::FindPeer(r) => response(r, self.find_peer(&r.host).await),
             NodeRequest::AwaitPeer(r) => done(self.await_peer(NodeId(r.node), until)).await,
-            NodeRequest::AwaitGone(r) => {
-                done(self.await_gone(NodeId(r.node), r.may_go, until)).await
-            }
+            NodeRequest::AwaitGone(r) => done(self.await_gone(r, until)).await,
             // Data and bricks that move.
             NodeRequest::Rebalance(r) => response(r, self.rebalance(&r.volume, r.stop).await),
             NodeRequest::RetireBrick(r) => response(r, self.retire_brick(&r.volume, &r.path).await),
             NodeRequest::SuspendBrick(r) => response(r, self.suspend_brick(r).await),
             NodeRequest::ResumeBrick(r) => response(r, self.resume_brick(r).await),
             NodeRequest::MarkEmpty(r) => response(r, self.mark_empty(&r.paths).await),
+            NodeRequest::ExpectBricks(r) => done(async { self.expect_bricks(&r.paths) }).await,
+            NodeRequest::FindUnhealed(r) => response(r, self.find_unhealed(r).await),
             NodeRequest::BlameEmpty(r) => response(r, self.blame_empty(r).await),
             // What the installed release's own programs do, and files for them.
             NodeRequest::Execute(r) => response(r, self.run_program(r).await),

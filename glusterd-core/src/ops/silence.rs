@@ -23,6 +23,7 @@ pub(super) fn bounded(request: &NodeRequest, until: Instant) -> Instant {
         | NodeRequest::ServiceOp(_)
         | NodeRequest::OptionFacts(_)
         | NodeRequest::TellClients(_)
+        | NodeRequest::FindUnhealed(_)
         | NodeRequest::CheckEncryption(_)
         | NodeRequest::Locate(_) => LOOK_PART,
         _ => return until,

@@ -9,8 +9,12 @@ use super::creation::refresh_op_versions;
 use super::ganesha::{CACHE_INVALIDATION, EXPORTED};
 use super::lookup::suggestion;
 use super::opt::Reset;
+use super::own::PROMISED;
 use super::set::{PoolOptions, Target, scope};
-use crate::model::{Kind, Refusal, Status, Transport, Volume};
+use crate::model::{Kind, Refusal, SCHEDULE, Status, Transport, Volume};
+
+/// Nobody who puts options back to their defaults means to end snapshots, or to give the volume's room to others.
+const NO_TUNING: [&str; 2] = [SCHEDULE, PROMISED];
 
 /// A request of `volume reset`.
 #[derive(Clone, Copy, Debug)]
@@ -74,7 +78,10 @@ fn reset_volume(
     let keys: Vec<String> = match key {
         Some(key) if !volume.options.contains(key) => return Ok(ResetChange::default()),
         Some(key) => vec![key.to_owned()],
-        None => volume.options.iter().map(|(key, _)| key.to_owned()).collect(),
+        None => {
+            let all = volume.options.iter().map(|(key, _)| key);
+            all.filter(|key| !NO_TUNING.contains(key)).map(str::to_owned).collect()
+        }
     };
     let (mut kept, mut removed) = (false, false);
     for key in &keys {

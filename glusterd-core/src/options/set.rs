@@ -13,13 +13,14 @@ use super::lookup::suggestion;
 use super::map::OptionMap;
 use super::number;
 use super::opt::{Opt, Scope};
+use super::other_commands::{bitrot_key, quota_key};
 use super::own::is_own_key;
 use super::pool_keys::POOL_KEYS;
 use super::rule::{RuleContext, check_rule, client_op_version, clients_understand, ruled, unless};
 use super::value::check_value;
 use crate::model::{
     Global, OP_VERSION_10, Refusal, SCHEDULE, SnapshotSchedule, Status, Transport, Volume,
-    VolumeName, boolean,
+    VolumeName,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -171,6 +172,10 @@ fn stage_pair(
     graphs: &dyn Graphs,
     (at, key, value): (usize, &str, &str),
 ) -> Result<Staged, String> {
+    // Each pair is a line of the volume's files. Stock's daemon takes it, and does not start again.
+    if [key, value].iter().any(|text| text.contains(['\n', '\r'])) {
+        return Err("An option must not have a line break in its name or its value".into());
+    }
     of_another_command(set, pool, key, value)?;
     if key.starts_with("user.") {
         if key == SCHEDULE {
@@ -236,37 +241,6 @@ fn of_another_command(
         EXPORTED => Ok(()),
         _ => bitrot_key(key).and_then(|()| quota_key(key, value)),
     }
-}
-
-fn bitrot_key(key: &str) -> Result<(), String> {
-    let instead = match key.strip_prefix("features.").unwrap_or(key) {
-        "bitrot" => "{enable|disable}",
-        "scrub-freq" => "scrub-frequency {hourly|daily|weekly|biweekly|monthly}",
-        "scrub" => "scrub {pause|resume}",
-        "scrub-throttle" => "scrub-throttle  {lazy|normal|aggressive}",
-        _ => return Ok(()),
-    };
-    Err(format!(
-        " 'gluster volume set <VOLNAME> {key}' is invalid command. Use 'gluster volume bitrot \
-         <VOLNAME> {instead}' instead."
-    ))
-}
-
-fn quota_key(key: &str, value: &str) -> Result<(), String> {
-    let enable = match key.strip_prefix("features.").unwrap_or(key) {
-        "quota" => "quota <VOLNAME> enable",
-        "inode-quota" => "inode-quota <VOLNAME> enable",
-        _ => return Ok(()),
-    };
-    let instead = match boolean(value) {
-        Some(true) => enable,
-        Some(false) => "quota <VOLNAME> disable",
-        None => return Err(String::new()),
-    };
-    Err(format!(
-        " 'gluster volume set <VOLNAME> {key} {value}' is deprecated. Use 'gluster volume \
-         {instead}' instead."
-    ))
 }
 
 fn in_this_state(set: &Set<'_>, volume: &Volume, key: &str) -> Result<(), String> {

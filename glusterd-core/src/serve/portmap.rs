@@ -31,8 +31,8 @@ impl Portmap {
         Portmap { ports }
     }
 
-    fn port_by_brick(&self, asked: &PortByBrickReq) -> PortByBrickRsp {
-        match self.ports.port_of(&asked.brick) {
+    async fn port_by_brick(&self, asked: &PortByBrickReq) -> PortByBrickRsp {
+        match self.ports.await_port(&asked.brick).await {
             Some(port) => PortByBrickRsp { port: port.into(), ..PortByBrickRsp::default() },
             None => PortByBrickRsp { op_ret: FAILED, ..PortByBrickRsp::default() },
         }
@@ -85,7 +85,7 @@ impl Program for Portmap {
     async fn call(&self, from: &Connection, procedure: u32, arguments: Bytes) -> CallResult {
         Ok(match PortmapProc(procedure) {
             PortmapProc::PORTBYBRICK => {
-                self.port_by_brick(&PortByBrickReq::from_bytes(&arguments)?).to_bytes()
+                self.port_by_brick(&PortByBrickReq::from_bytes(&arguments)?).await.to_bytes()
             }
             PortmapProc::SIGNIN | PortmapProc::SIGNOUT if from.origin() != Origin::Own => {
                 info!(peer = %from.peer(), "a brick that is not of this node signs in or out");
@@ -139,6 +139,24 @@ mod tests {
         let sign_out = SignoutReq { brick: "/d/b0".into(), port: 57032, rdma_port: 0 };
         assert_eq!(call(&portmap, PortmapProc::SIGNOUT, &sign_out).await, [0, 0]);
         assert_eq!(call(&portmap, PortmapProc::PORTBYBRICK, &lookup).await, [-1, 0, 0, 0]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_an_expected_brick_is_waited_for_and_not_for_ever() {
+        let portmap = Portmap::new(Ports::default());
+        portmap.ports.expect(&["/late".into(), "/never".into()]);
+        let began = tokio::time::Instant::now();
+        let look_up = async |brick: &str| {
+            let asked = PortByBrickReq { brick: brick.into() };
+            (call(&portmap, PortmapProc::PORTBYBRICK, &asked).await[3], began.elapsed().as_secs())
+        };
+        let start = async {
+            tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+            call(&portmap, PortmapProc::SIGNIN, &sign_in("/late", 57032)).await
+        };
+        let (late, never, other, _) =
+            tokio::join!(look_up("/late"), look_up("/never"), look_up("/other"), start);
+        assert_eq!([late, never, other], [(57032, 2), (0, 8), (0, 0)]);
     }
 
     #[tokio::test]

@@ -3,13 +3,17 @@
 //! Nothing is undone that would take bricks or files away, nor what somebody has gone on from.
 
 use super::commands::{Commands, GivenCommand};
-use crate::cli::SNAPSHOT_SETTINGS;
-use crate::model::{Refusal, SNAPSHOT_MOUNTS};
+use crate::cli::{SNAPSHOT_SETTINGS, bitrot_form, heal_form};
+use crate::model::{Refusal, SNAPSHOT_MOUNTS, boolean};
+use crate::options::MASTERS;
 use crate::rpc::cli::CliProc;
 use crate::store::View;
 use crate::store::history::{ALL, ChangeAuthor, Difference, HistoryEntry, history};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+const BITROT: &str = "features.bitrot";
+const SCRUB: &str = "features.scrub";
 
 /// What undoing comes to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -65,7 +69,11 @@ impl Commands {
                     0 => "Nothing was changed".to_owned(),
                     _ => format!("Done before it: {}", commands[..number].join(", ")),
                 };
-                return Err(no(format!("'{}': {}. {before}", step.words, refusal.text)));
+                let left = match &commands[number + 1..] {
+                    [] => String::new(),
+                    left => format!(". Not done either: {}", left.join(", ")),
+                };
+                return Err(no(format!("'{}': {}. {before}{left}", step.words, refusal.text)));
             }
         }
         Ok(Undone { commands, is_done: yes })
@@ -86,16 +94,25 @@ fn undo(view: &View, entry: &HistoryEntry) -> Result<Vec<GivenCommand>, Refusal>
     if let Some((old, new)) = renaming(entry) {
         return Ok(vec![GivenCommand::renaming(new, old, true)]);
     }
-    entry.differences.iter().map(|difference| step(view, difference)).collect()
+    let needed = entry.differences.iter().filter(|one| !follows_bitrot(entry, one));
+    needed.map(|difference| step(view, difference)).collect()
 }
 
-/// The names of a node before and after, if the change has given it another one: the bricks follow.
+/// Enabling bitrot detection lets the scrubber run, and disabling it stops that.
+fn follows_bitrot(entry: &HistoryEntry, one: &Difference) -> bool {
+    let switches = |other: &Difference| other.volume == one.volume && other.what == BITROT;
+    one.what == SCRUB
+        && one.before.as_deref() != Some("pause")
+        && entry.differences.iter().any(switches)
+}
+
+/// The names of a node before and after, if the change has given it another one: bricks and masters follow.
 fn renaming(entry: &HistoryEntry) -> Option<(&str, &str)> {
     let of_node = |one: &&Difference| one.volume.is_empty() && one.what == "peer";
     let named = entry.differences.iter().find(of_node)?;
-    let are_bricks = |one: &Difference| one.what == "bricks" || one == named;
+    let follows = |one: &Difference| ["bricks", MASTERS].contains(&&*one.what) || one == named;
     let names = named.before.as_deref().zip(named.after.as_deref());
-    names.filter(|_| entry.differences.iter().all(are_bricks))
+    names.filter(|_| entry.differences.iter().all(follows))
 }
 
 fn no(text: String) -> Refusal {
@@ -136,6 +153,9 @@ fn step(view: &View, difference: &Difference) -> Result<GivenCommand, Refusal> {
         ))),
         (_, "replication") => Err(no(format!(
             "Sessions with other sites come and go by 'gluster volume geo-replication {name} ...' alone"
+        ))),
+        (_, "features.quota" | "features.inode-quota") => Err(no(format!(
+            "Quota of {name} comes and goes with its limits, by 'gluster volume quota {name} enable' and 'disable' alone"
         ))),
         (_, "status") => status(view, difference),
         (_, key) => {
@@ -197,10 +217,41 @@ fn status(view: &View, difference: &Difference) -> Result<GivenCommand, Refusal>
 }
 
 fn option(name: &str, key: &str, before: Option<&str>) -> Result<GivenCommand, Refusal> {
-    match before {
-        Some(value) => Ok(GivenCommand::with_option(name, key, value)),
-        None => GivenCommand::without_option(name, key),
+    match (by_own_command(name, key, before), before) {
+        (Some(command), _) => Ok(command),
+        (None, Some(value)) => Ok(GivenCommand::with_option(name, key, value)),
+        (None, None) => GivenCommand::without_option(name, key),
     }
+}
+
+/// For the keys that 'volume set' refuses.
+fn by_own_command(name: &str, key: &str, before: Option<&str>) -> Option<GivenCommand> {
+    let given = |procedure, noun: &str, rest: &str| {
+        GivenCommand::new(procedure, format!("volume {noun} {name} {rest}"), &[("volname", name)])
+    };
+    let heal = |rest: &str, form| given(CliProc::HEAL_VOLUME, "heal", rest).with("heal-op", form);
+    let bitrot = |rest: &str, form| given(CliProc::BITROT, "bitrot", rest).with("type", form);
+    let scrubbing = |word: &str, form, value: &str| {
+        bitrot(&format!("{word} {value}"), form).with(&format!("{word}-value"), value)
+    };
+    let is_on = before.and_then(boolean) == Some(true);
+    Some(match (key, before) {
+        ("cluster.granular-entry-heal", Some(_)) => match is_on {
+            true => heal("granular-entry-heal enable", heal_form::GRANULAR_ENABLE),
+            false => heal("granular-entry-heal disable", heal_form::GRANULAR_DISABLE),
+        },
+        (BITROT, _) if is_on => bitrot("enable", bitrot_form::ENABLE),
+        (BITROT, _) => bitrot("disable", bitrot_form::DISABLE),
+        (SCRUB, Some("pause")) => scrubbing("scrub", bitrot_form::SCRUB, "pause"),
+        (SCRUB, _) => scrubbing("scrub", bitrot_form::SCRUB, "resume"),
+        ("features.scrub-freq", Some(it)) => {
+            scrubbing("scrub-frequency", bitrot_form::FREQUENCY, it)
+        }
+        ("features.scrub-throttle", Some(it)) => {
+            scrubbing("scrub-throttle", bitrot_form::THROTTLE, it)
+        }
+        _ => return None,
+    })
 }
 
 #[cfg(test)]
@@ -281,7 +332,8 @@ mod tests {
         let bricks =
             Difference { volume: "v".into(), what: "bricks".into(), ..Difference::default() };
         let undone = |peer: Difference| {
-            let differences = vec![peer, bricks.clone()];
+            let masters = Difference { what: MASTERS.into(), ..Difference::default() };
+            let differences = vec![peer, bricks.clone(), masters];
             undo(&sample::view(vec![]), &HistoryEntry { differences, ..HistoryEntry::default() })
         };
         let steps = undone(peer(own("old"), own("new"))).unwrap();

@@ -29,15 +29,15 @@ struct Marker {
 }
 
 impl Trace {
-    fn of(id: VolumeId, name: &VolumeName) -> Trace {
-        Trace(xxh64(id.0.as_bytes(), 0), xxh64(name.as_str().as_bytes(), 0))
+    fn of(id: VolumeId, name: &str) -> Trace {
+        Trace(xxh64(id.0.as_bytes(), 0), xxh64(name.as_bytes(), 0))
     }
 }
 
 impl Deleted {
-    pub fn has(&self, id: VolumeId) -> bool {
-        let id = xxh64(id.0.as_bytes(), 0);
-        self.0.iter().any(|trace| trace.0 == id)
+    /// The id alone does not tell: a volume that was renamed in the files goes on with it.
+    pub fn has(&self, id: VolumeId, name: &str) -> bool {
+        self.0.contains(&Trace::of(id, name))
     }
 
     /// Whether some volume of this name was deleted.
@@ -49,7 +49,7 @@ impl Deleted {
     /// The marker's text, with these volumes deleted as well.
     pub fn with<'a>(&self, more: impl Iterator<Item = (VolumeId, &'a VolumeName)>) -> Vec<u8> {
         let mut deleted = self.0.to_vec();
-        deleted.extend(more.map(|(id, name)| Trace::of(id, name)));
+        deleted.extend(more.map(|(id, name)| Trace::of(id, name.as_str())));
         let surplus = deleted.len().saturating_sub(KEPT);
         serde_json::to_vec(&Marker { deleted: deleted.split_off(surplus) }).expect("numbers only")
     }
@@ -91,9 +91,10 @@ mod tests {
             deleted.read(&marker);
         }
         // A daemon that runs knows them all, one that starts the last ones.
-        assert!(deleted.has(id(0)) && deleted.has_name("v") && !deleted.has_name("w"));
+        assert!(deleted.has(id(0), "v") && !deleted.has(id(0), "w"));
+        assert!(deleted.has_name("v") && !deleted.has_name("w"));
         let mut fresh = Deleted::default();
         fresh.read(&deleted.with(std::iter::empty()));
-        assert!(!fresh.has(id(0)) && fresh.has(id(1)) && fresh.has(id(KEPT)));
+        assert!(!fresh.has(id(0), "v") && fresh.has(id(1), "v") && fresh.has(id(KEPT), "v"));
     }
 }

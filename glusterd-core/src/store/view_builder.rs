@@ -267,7 +267,7 @@ mod tests {
             let marker = Change::Put(entry(POOL.bricks(), marker, 2));
             builder.change(&[Change::Delete { key }, marker], |_, error| panic!("{error}"));
             assert!(!builder.view.volumes.contains_key(&volume.name));
-            assert_eq!(builder.view.deleted.has(volume.id), is_known);
+            assert_eq!(builder.view.deleted.has(volume.id, volume.name.as_str()), is_known);
         }
     }
 }

@@ -7,9 +7,12 @@
 //! Facts: xlators/mgmt/glusterd/src/glusterd-pmap.c:32-680 (v10.3).
 
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::broadcast;
+use tokio::time::Instant;
 
 /// Names a single connection may hold, and a single port may carry: far above the 4096 bricks that
 /// one process can serve, low enough that a runaway peer cannot fill the memory.
@@ -20,6 +23,10 @@ const PORTS_MAX: usize = 65_536;
 const NAME_BYTES_MAX: usize = 4096;
 /// Sign-ins and -outs a slow reader may fall behind; past that it looks at the whole registry.
 const EVENTS_MAX: usize = 1024;
+/// Longest wait for an expected brick. After ten seconds a client goes on without the copies that it has not heard of.
+const EXPECTED_MAX: Duration = Duration::from_secs(8);
+/// Between two looks for an expected brick: one that is attached to a process enters without an event.
+const EXPECTED_POLL: Duration = Duration::from_millis(10);
 
 /// A connection to this daemon; numbers come from the RPC server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -57,11 +64,14 @@ impl PortEntry {
 pub struct Ports {
     entries: Arc<Mutex<Vec<PortEntry>>>,
     events: broadcast::Sender<PortEvent>,
+    /// Bricks that are about to start, and until when they are waited for.
+    expected: Arc<Mutex<BTreeMap<String, Instant>>>,
 }
 
 impl Default for Ports {
     fn default() -> Ports {
-        Ports { entries: Arc::default(), events: broadcast::Sender::new(EVENTS_MAX) }
+        let events = broadcast::Sender::new(EVENTS_MAX);
+        Ports { entries: Arc::default(), events, expected: Arc::default() }
     }
 }
 
@@ -104,6 +114,26 @@ impl Ports {
     /// The port of an exact name.
     pub fn port_of(&self, name: &str) -> Option<u16> {
         self.entries.lock().iter().find(|entry| entry.has(name)).map(|entry| entry.port)
+    }
+
+    /// These bricks are about to start: [`Ports::await_port`] waits for them.
+    pub fn expect(&self, names: &[String]) {
+        let (mut expected, now) = (self.expected.lock(), Instant::now());
+        expected.retain(|_, until| *until > now);
+        expected.extend(names.iter().map(|name| (name.clone(), now + EXPECTED_MAX)));
+    }
+
+    /// As [`Ports::port_of`], after an expected brick has had its time to start. A client that is told that there is no
+    /// port asks again after three seconds only.
+    pub async fn await_port(&self, name: &str) -> Option<u16> {
+        let until = self.expected.lock().get(name).copied();
+        loop {
+            let port = self.port_of(name);
+            if port.is_some() || until.is_none_or(|until| until <= Instant::now()) {
+                return port;
+            }
+            tokio::time::sleep(EXPECTED_POLL).await;
+        }
     }
 
     /// Whether `port` carries `name`.

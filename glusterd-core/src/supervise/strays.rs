@@ -5,7 +5,7 @@
 
 use super::supervisor::Supervisor;
 use crate::host::{Dirs, Process};
-use crate::model::{Volume, VolumeId};
+use crate::model::{Brick, Volume, VolumeId};
 use crate::store::View;
 
 const VOLUME_ID: &str = "trusted.glusterfs.volume-id";
@@ -34,7 +34,7 @@ fn fate(
     let is_brick = process.is_some_and(|one| one.has(pid_file) && has_path(one));
     let Some(volume) = view.volume(folder) else {
         let was_deleted = match marked {
-            Some(id) => view.deleted.has(id),
+            Some(id) => view.deleted.has(id, folder),
             None => view.deleted.has_name(folder),
         };
         return match process {
@@ -63,20 +63,47 @@ fn is_own(volume: &Volume, process: Option<&Process>, view: &View) -> bool {
 }
 
 fn is_another(volume: &Volume, marked: Option<VolumeId>, view: &View) -> bool {
-    marked.is_some_and(|id| id != volume.id && !view.deleted.has(id))
+    marked.is_some_and(|id| id != volume.id && !view.deleted.has(id, volume.name.as_str()))
 }
 
 impl Supervisor {
     /// Looks for them once, and only with a current view: on a stale one something might be missing
     /// that is there.
     pub(super) async fn end_strays(&self, view: &View) {
-        let run = format!("{}/vols", self.host.dirs().run);
+        for (folder, pid_file) in self.pid_files().await {
+            self.judge(view, &folder, &pid_file).await;
+        }
+    }
+
+    /// Of all volumes: the name of the folder, and the path of the file.
+    async fn pid_files(&self) -> Vec<(String, String)> {
+        let (run, mut found) = (format!("{}/vols", self.host.dirs().run), Vec::new());
         for folder in self.host.list(&run).await.unwrap_or_default() {
             let files = self.host.list(&format!("{run}/{folder}")).await.unwrap_or_default();
-            for file in files.iter().filter(|name| name.ends_with(".pid")) {
-                self.judge(view, &folder, &format!("{run}/{folder}/{file}")).await;
+            let files = files.iter().filter(|name| name.ends_with(".pid"));
+            found.extend(files.map(|file| (folder.clone(), format!("{run}/{folder}/{file}"))));
+        }
+        found
+    }
+
+    /// Two processes on one folder share no locks.
+    ///
+    /// # Errors
+    /// A process from before this daemon serves the brick under another name of its volume.
+    pub(super) async fn refuse_served(&self, brick: &Brick, pid_file: &str) -> Result<(), String> {
+        let file = pid_file.rfind('/').map_or(pid_file, |at| &pid_file[at..]);
+        let first = self.first_pid_files.get_or_init(|| self.pid_files()).await;
+        for (folder, other) in first {
+            if other != pid_file
+                && other.ends_with(file)
+                && let Some(Process { pid, .. }) = self.process_of_brick(other, brick).await
+            {
+                return Err(format!(
+                    "process {pid} serves this folder as a brick of volume {folder}"
+                ));
             }
         }
+        Ok(())
     }
 
     async fn judge(&self, view: &View, folder: &str, pid_file: &str) {

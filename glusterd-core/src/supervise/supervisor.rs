@@ -79,6 +79,8 @@ pub struct Supervisor {
     pub(super) counters: tokio::sync::Mutex<BTreeMap<VolumeName, TaskCounters>>,
     /// Whether processes of volumes that are gone have been looked for.
     strays_ended: AtomicBool,
+    /// The pid files that were there before this daemon started a brick, each with the name of its folder.
+    pub(super) first_pid_files: tokio::sync::OnceCell<Vec<(String, String)>>,
     pub(super) launching: Semaphore,
     pub(super) launching_ports: Mutex<BTreeSet<u16>>,
     /// Held while a brick looks for a process to share.
@@ -112,6 +114,7 @@ impl Supervisor {
             monitors: Mutex::default(),
             counters: tokio::sync::Mutex::default(),
             strays_ended: AtomicBool::new(false),
+            first_pid_files: Default::default(),
             launching: Semaphore::new(LAUNCHES_MAX),
             launching_ports: Mutex::default(),
             multiplexing: tokio::sync::Mutex::default(),

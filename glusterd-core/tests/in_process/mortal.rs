@@ -183,6 +183,10 @@ macro_rules! through {
                 self.host.mark_brick(mark).await
             }
 
+            async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>> {
+                self.host.unhealed_file(path, ids).await
+            }
+
             async fn brick_usage(&self, path: &str, most: usize) -> io::Result<BrickUsage> {
                 self.host.brick_usage(path, most).await
             }

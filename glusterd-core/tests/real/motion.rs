@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::field::{Backend, Field, Plan};
 use super::sandbox::{Kind, Sandbox};
+use super::writer::Writer;
 
 /// A few small files, on a machine that may be busy.
 const MOVED: Duration = Duration::from_secs(60);
@@ -144,4 +145,73 @@ fn a_brick_with_former_files_does_not_come_back_as_a_copy() {
     refused(add);
     assert_eq!(field.node(3).sh("rm -r /srv/b/v").exit, 0);
     field.must(1, add);
+}
+
+/// One copy of three is no quorum, and a client that finds no port asks again after three seconds.
+#[test]
+fn one_brick_becomes_three_copies_under_a_mount_that_writes() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node1:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let writer = Writer::begin(&field.client);
+    field.must(1, "volume add-brick v replica 3 node{2,3}:/srv/b/v force");
+    field.until("the new copies have the first file", MOVED, |field| {
+        let _not_up_yet = field.gluster(1, "volume heal v");
+        [2, 3].iter().all(|node| field.node(*node).sh("cat /srv/b/v/probe").out == "x\n")
+    });
+    writer.end(&field.client);
+}
+
+/// Stock's daemon takes the brick out, and clients read what the others have.
+#[test]
+fn a_copy_that_the_others_cannot_stand_in_for_stays() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 2 node{2,3}:/srv/b/v force");
+    for healing in ["self-heal-daemon", "data-self-heal", "entry-self-heal", "metadata-self-heal"] {
+        field.must(1, &format!("volume set v cluster.{healing} off"));
+    }
+    field.must(1, "volume start v");
+    field.mount("v");
+    let refused = |command: &str, why: &str| {
+        let done = field.gluster(1, command);
+        assert!(done.exit != 0 && done.err.contains(why), "{done:?}");
+    };
+    let remove = "volume remove-brick v replica 1 node2:/srv/b/v force";
+    field.must(1, "volume reset-brick v node3:/srv/b/v start");
+    assert_eq!(field.client.sh("echo newer | dd of=/mnt/m/probe conv=fsync").exit, 0);
+    refused(remove, "is the only copy that is known to run");
+
+    field.must(1, "volume start v force");
+    let unhealed = "has files that are not healed on node3:/srv/b/v";
+    refused(remove, unhealed);
+    refused("volume replace-brick v node2:/srv/b/v node1:/srv/b/v commit force", unhealed);
+    field.must(1, "volume stop v");
+    refused(remove, unhealed);
+
+    field.must(1, "volume start v");
+    field.must(1, "volume reset-brick v node2:/srv/b/v start");
+    field.must(1, remove);
+}
+
+/// The usual way to move a volume. A new copy is marked at the root of the others alone, which is a folder.
+#[test]
+fn bricks_leave_when_their_new_copy_is_healed() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 2 node{1,2}:/srv/b/v force");
+    field.must(1, "volume set v cluster.self-heal-daemon off");
+    field.must(1, "volume start v");
+    field.mount("v");
+    assert_eq!(field.client.sh("umount /mnt/m").exit, 0);
+    field.must(1, "volume add-brick v replica 3 node3:/srv/b/v");
+    let remove = "volume remove-brick v replica 1 node{1,2}:/srv/b/v force";
+    let told = field.gluster(1, remove);
+    assert!(told.exit != 0 && told.err.contains("not healed on node3:/srv/b/v"), "{told:?}");
+
+    field.must(1, "volume set v cluster.self-heal-daemon on");
+    field.until("the former bricks may go", MOVED, |field| {
+        let _not_up_yet = field.gluster(1, "volume heal v");
+        field.gluster(1, remove).exit == 0
+    });
+    assert_eq!(field.node(3).read("/srv/b/v/probe"), "x\n");
 }

@@ -3,6 +3,7 @@
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::network;
 use super::sandbox::{Kind, Sandbox};
+use super::writer::Writer;
 
 const NODES: [usize; 3] = [1, 2, 3];
 const SUMS: &str = "cd /mnt/m && sha256sum f*";
@@ -150,4 +151,131 @@ fn a_filter_changes_the_volfile_that_is_served() {
     machine.must("volume set v network.ping-timeout 30");
     assert!(machine.must("system:: getspec v").contains("ping-timeout 17"));
     assert!(machine.read("/var/lib/glusterd/vols/v/v.tcp-fuse.vol").contains("ping-timeout 17"));
+}
+
+/// Ends the daemons, moves the folder of `v` and its files to the name `new` on every node, and starts them again.
+fn rename_in_the_files(field: &Field) {
+    field.each(&NODES, |node| field.node(node).end("TERM"));
+    let rename = "cd /var/lib/glusterd/vols && mv v new && cd new && \
+                  for f in v.* v-* trusted-v.*; do mv $f $(echo $f | sed -E 's/^(trusted-)?v/\\1new/'); done";
+    field.each(&NODES, |node| assert_eq!(field.node(node).sh(rename).exit, 0));
+    field.each(&NODES, |node| field.start(node));
+}
+
+fn await_only_volume(field: &Field, name: &str) {
+    field.until("one name everywhere", SETTLE, |field| {
+        let has = |node: &usize| {
+            let folders = field.node(*node).sh("ls /var/lib/glusterd/vols").out;
+            [field.gluster(*node, "volume list").out, folders].iter().all(|it| it.trim() == name)
+        };
+        NODES.iter().all(has)
+    });
+}
+
+#[test]
+fn a_volume_is_renamed_in_the_files() {
+    let field = pool();
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v");
+    fill(&field, 3);
+    assert_eq!(field.client.sh("umount /mnt/m").exit, 0);
+    field.must(1, "volume stop v");
+    field.agree(&NODES).unwrap();
+    rename_in_the_files(&field);
+    await_only_volume(&field, "new");
+    field.until("a start", SETTLE, |field| field.gluster(2, "volume start new").exit == 0);
+    field.mount("new");
+    assert_eq!(field.client.sh("cat /mnt/m/f3").out, "3\n");
+}
+
+#[test]
+fn a_started_volume_is_renamed_only_if_somebody_says_so() {
+    for (side, name) in [("service", "v"), ("files", "new")] {
+        let field = pool();
+        field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v");
+        fill(&field, 3);
+        let writer = Writer::begin(&field.client);
+        rename_in_the_files(&field);
+        field.until("the question", SETTLE, |field| {
+            field.gluster(1, "volume set v user.a b").err.contains("is called new in this node's")
+        });
+        field.until("the brick is held back", SETTLE, |field| {
+            field.logs().contains("serves this folder as a brick of volume v")
+        });
+        writer.end(&field.client);
+        assert_eq!(field.client.sh("umount /mnt/m").exit, 0);
+        field.until("a change after the decision", SETTLE, |field| {
+            let is_decided = |node: &usize| {
+                field.node(*node).sh(&format!("glusterd coordinator keep {side} --yes"));
+                field.gluster(*node, &format!("volume set {name} user.a b")).exit == 0
+            };
+            NODES.iter().filter(|node| is_decided(node)).count() == NODES.len()
+        });
+        await_only_volume(&field, name);
+        field.until("one process for each brick", SETTLE, |field| {
+            let count = "cat /proc/[0-9]*/cmdline | tr '\\0' '\\n' | grep -cx /srv/b/v";
+            NODES.iter().all(|node| field.node(*node).sh(count).out == "1\n")
+        });
+        field.until("the volume is served", SETTLE, |field| is_served(field, name));
+    }
+}
+
+#[test]
+fn a_reset_is_undone_with_the_options_of_other_commands() {
+    let sandbox = Sandbox::started(Kind::Ours);
+    sandbox.must("volume create v replica 3 node1:/srv/b/{a,b,c} force");
+    sandbox.must("volume start v");
+    let undo_last = || {
+        let last = "glusterd history --json | python3 -c 'import json,sys; print(json.load(sys.stdin)[0][\"revision\"])'";
+        sandbox.sh(&format!("glusterd undo $({last}) --yes"))
+    };
+    let options = || {
+        let info = sandbox.must("volume info v").replace("heal: enable", "heal: on");
+        let mut lines: Vec<String> = info.lines().map(str::to_owned).collect();
+        lines.sort();
+        lines
+    };
+    for command in [
+        "set v server.root-squash on",
+        "set v user.snapshots daily=2",
+        "set v user.promised-bytes 7",
+        "bitrot v enable",
+        "bitrot v scrub-frequency daily",
+        "bitrot v scrub-throttle normal",
+    ] {
+        sandbox.must(&format!("volume {command}"));
+    }
+    let before = options();
+    for command in [
+        "reset v force",
+        "heal v granular-entry-heal disable",
+        "bitrot v scrub pause",
+        "bitrot v scrub-frequency weekly",
+        "bitrot v disable",
+    ] {
+        sandbox.must(&format!("volume {command}"));
+        let left = options().join("\n");
+        assert!(left.contains("user.snapshots") && left.contains("user.promised-bytes"), "{left}");
+        let undone = undo_last();
+        assert_eq!((undone.exit, options()), (0, before.clone()), "{command}: {undone:?}");
+    }
+    sandbox.must("volume quota v enable");
+    assert!(undo_last().err.contains("'gluster volume quota v enable' and 'disable' alone"));
+}
+
+/// Stock's daemon takes them, and cannot read its files afterwards.
+#[test]
+fn line_breaks_stay_out_of_the_files() {
+    let sandbox = Sandbox::started(Kind::Ours);
+    sandbox.must("volume create v replica 2 node1:/srv/b/{v,w} force");
+    sandbox.must("volume start v");
+    let before = sandbox.sh("cat /var/lib/glusterd/vols/*/info");
+    for command in [
+        "set v user.a $'x\\nstatus=1'",
+        "set v $'user.a\\nb' x",
+        "replace-brick v node1:/srv/b/v $'node1:/srv/b/a\\nb' commit force",
+    ] {
+        let done = sandbox.sh(&format!("gluster --mode=script volume {command}"));
+        assert!(done.err.contains("must not have a line break"), "{command}: {done:?}");
+    }
+    assert_eq!(sandbox.sh("cat /var/lib/glusterd/vols/*/info"), before);
 }

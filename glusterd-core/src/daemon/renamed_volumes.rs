@@ -1,0 +1,73 @@
+//! Volumes that somebody has renamed in the files, as users of stock's daemon do: the same id under another name.
+
+use super::changes::{Compared, Comparison};
+use super::reconcile::taken_volume;
+use crate::boot::Side;
+use crate::mirror::{Changed, volume_state};
+use crate::model::{Volume, VolumeName};
+use crate::store::Edit;
+
+/// One volume. Neither side has the other one's name.
+pub(super) struct Renaming<'a> {
+    files: &'a Volume,
+    there: &'a Volume,
+}
+
+impl Comparison<'_> {
+    /// `name`: the former or the new one.
+    pub(super) fn renaming(&self, name: &VolumeName) -> Option<Renaming<'_>> {
+        let (ours, theirs) = (&self.files.volumes, &self.versioned.view.volumes);
+        let id = ours.get(name).or(theirs.get(name))?.id;
+        let files = ours.values().find(|it| it.id == id && !theirs.contains_key(&it.name))?;
+        let there = theirs.values().find(|it| it.id == id && !ours.contains_key(&it.name))?;
+        [&files.name, &there.name].contains(&name).then_some(Renaming { files, there })
+    }
+
+    pub(super) fn renamed(
+        &self,
+        renaming: &Renaming<'_>,
+        changed: &Changed<VolumeName>,
+        found: &mut Compared,
+    ) {
+        // The former name may be told as deleted too; the new one stands for both.
+        let Some(now) = changed.now else { return };
+        let Renaming { files, there } = *renaming;
+        let (new, former) = (&files.name, &there.name);
+        match (self.decided, self.doubt(renaming)) {
+            (None, Some(doubt)) => found.undecided.push(format!(
+                "volume {former} of the coordination service is called {new} in this node's files, and {doubt}"
+            )),
+            (Some(Side::Service), _) => found.edits.push(Edit::NoteDeleted(files.id, new.clone())),
+            (None, None) | (Some(Side::Files), _) => {
+                tracing::info!("volume {former} was renamed to {new} in the files");
+                let volume = taken_volume(files, Some(there));
+                found.edits.push(Edit::ForgetVolume(former.clone()));
+                found.edits.push(Edit::TakeVolume(Box::new(volume), now));
+                let known = &self.versioned.view.snapshots;
+                let snapshots = self.files.snapshots.iter();
+                let moved = snapshots.filter(|(name, it)| it.parent() == new && known.contains_key(*name));
+                found.edits.extend(moved.map(|(_, it)| Edit::TakeSnapshot(Box::new((**it).clone()))));
+            }
+        }
+    }
+
+    /// Why the new name is not simply taken.
+    fn doubt(&self, Renaming { files, there }: &Renaming<'_>) -> Option<&'static str> {
+        let view = &self.versioned.view;
+        let state = |volume| volume_state(volume, view.op_version());
+        let has_snapshots = view.snapshots.values().any(|it| *it.parent() == there.name);
+        if view.deleted.has(files.id, files.name.as_str()) {
+            Some("the pool has given that name up")
+        } else if there.is_started() {
+            Some(
+                "it is started: under the new name its bricks start anew, and clients have to mount again",
+            )
+        } else if state(files) != state(there) || files.quota != there.quota {
+            Some("more than the name differs")
+        } else if has_snapshots || !there.sessions.is_empty() {
+            Some("it has snapshots or replication sessions, whose files must have the new name too")
+        } else {
+            None
+        }
+    }
+}
