@@ -42,40 +42,42 @@ pub fn check_dates(certificate: &X509Certificate<'_>, now: UnixTime) -> Result<(
     Ok(())
 }
 
-/// Checks that an authority of `bundle` has signed a certificate of version 1.
+/// Checks that one of `authorities` has signed a certificate of version 1.
 ///
 /// # Errors
-/// `UnknownIssuer`: none has; those of the dates of either.
+/// `UnknownIssuer`: none has; those of its dates.
 pub fn check_issuer(
     certificate: &X509Certificate<'_>,
-    bundle: &[CertificateDer<'_>],
+    authorities: &[CertificateDer<'_>],
     algorithms: &WebPkiSupportedAlgorithms,
     now: UnixTime,
 ) -> Result<(), Error> {
     check_dates(certificate, now)?;
     let signed = certificate.tbs_certificate.as_ref();
-    for authority in bundle.iter().filter_map(|der| read(der).ok()) {
-        let is_named = authority.subject().as_raw() == certificate.issuer().as_raw();
-        if !is_named || !is_authority(&authority) {
+    for authority in authorities.iter().filter_map(|der| read(der).ok()) {
+        if authority.subject().as_raw() != certificate.issuer().as_raw() {
             continue;
         }
         let verified = algorithms.all.iter().any(|algorithm| {
             verify(&authority, *algorithm, signed, &certificate.signature_value.data).is_ok()
         });
         if verified {
-            return check_dates(&authority, now);
+            return Ok(());
         }
     }
     Err(CertificateError::UnknownIssuer.into())
 }
 
-/// Of version 1, only a certificate that names itself as its issuer is an authority.
-fn is_authority(certificate: &X509Certificate<'_>) -> bool {
+/// Whether it may sign others. Of version 1, only a certificate that names itself as its issuer may.
+pub fn is_authority(certificate: &X509Certificate<'_>) -> bool {
     match certificate.version() {
         X509Version::V1 => certificate.subject().as_raw() == certificate.issuer().as_raw(),
         _ => {
             let constraints = certificate.basic_constraints().ok().flatten();
-            constraints.is_some_and(|constraints| constraints.value.ca)
+            let signs = certificate.key_usage().ok().flatten().map(|it| it.value.key_cert_sign());
+            // As OpenSSL has it: either extension may say so, and neither may deny it.
+            let says = [constraints.map(|it| it.value.ca), signs];
+            says.contains(&Some(true)) && !says.contains(&Some(false))
         }
     }
 }

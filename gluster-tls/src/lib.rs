@@ -8,11 +8,13 @@
 //! Facts: rpc/rpc-transport/socket/src/socket.c:49-60, 4180-4420; tests/ssl.rc (v10.3).
 
 mod certificate;
+mod revoked;
 mod trust;
 mod verifier;
 mod web;
 
 use parking_lot::Mutex;
+use revoked::Revoked;
 use rustls::DEFAULT_VERSIONS;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -49,7 +51,8 @@ pub enum TlsError {
 #[derive(Clone, derive_more::Debug)]
 #[debug("Tls")]
 pub struct Tls {
-    folder: PathBuf,
+    listening: Arc<CertificateFiles>,
+    dialing: Arc<CertificateFiles>,
     depth: usize,
     /// What is in use, and the files as they were last looked at.
     current: Arc<Mutex<(TlsEnds, FileStamps)>>,
@@ -62,18 +65,51 @@ struct TlsEnds {
 }
 
 /// Inode, length and time of the last change of each file that is there.
-type FileStamps = [Option<(u64, u64, i64, i64)>; 3];
+type FileStamps = Vec<Option<(u64, u64, i64, i64)>>;
 
-/// The certificate, its key, and those that are trusted.
-fn files_in(folder: &Path) -> [PathBuf; 3] {
-    ["pem", "key", "ca"].map(|end| folder.join(format!("glusterfs.{end}")))
+/// What one end of a connection shows and believes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CertificateFiles {
+    pub certificate: PathBuf,
+    pub key: PathBuf,
+    /// The certificates that are trusted.
+    pub bundle: PathBuf,
+    /// A folder with revocation lists.
+    pub revoked: Option<PathBuf>,
 }
 
-fn stamps(folder: &Path) -> FileStamps {
-    files_in(folder).map(|path| {
+impl CertificateFiles {
+    /// `glusterfs.pem`, `glusterfs.key` and `glusterfs.ca`.
+    pub fn in_folder(folder: &Path) -> CertificateFiles {
+        let [certificate, key, bundle] =
+            ["pem", "key", "ca"].map(|end| folder.join(format!("glusterfs.{end}")));
+        CertificateFiles { certificate, key, bundle, revoked: None }
+    }
+
+    fn paths(&self) -> Vec<PathBuf> {
+        let lists = self.revoked.iter().flat_map(|folder| revoked::lists_in(folder));
+        [&self.certificate, &self.key, &self.bundle].into_iter().cloned().chain(lists).collect()
+    }
+
+    fn load(&self, depth: usize) -> Result<(Arc<Trust>, Arc<CertifiedKey>), TlsError> {
+        let CertificateFiles { certificate, key, bundle, revoked } = self;
+        let (chain, trusted) = (certificates(certificate)?, certificates(bundle)?);
+        let secret = PrivateKeyDer::from_pem_slice(&read(key)?)
+            .map_err(|error| unusable(key, text(&error)))?;
+        let revoked = revoked.as_deref().map(Revoked::load).transpose()?.unwrap_or_default();
+        let trust = Trust::new(trusted, revoked, depth).map_err(|why| unusable(bundle, why))?;
+        let own = own_certificate(chain, secret)
+            .map_err(|error| unusable(certificate, error.to_string()))?;
+        Ok((Arc::new(trust), Arc::new(own)))
+    }
+}
+
+fn stamps(ends: [&CertificateFiles; 2]) -> FileStamps {
+    let stamp = |path| {
         let about = std::fs::metadata(path).ok()?;
         Some((about.ino(), about.len(), about.ctime(), about.ctime_nsec()))
-    })
+    };
+    ends.into_iter().flat_map(CertificateFiles::paths).map(stamp).collect()
 }
 
 /// Whether management is to be encrypted.
@@ -82,32 +118,35 @@ pub fn is_switched_on() -> bool {
 }
 
 impl Tls {
-    /// Reads stock's files in the folder where its programs look for them, and the depth of chains from the switch's.
+    /// Reads the files of both ends, and the depth of chains from the switch's.
     ///
     /// # Errors
     /// A file that cannot be read, or holds nothing that can be used.
-    pub fn of_stock(folder: &Path) -> Result<Tls, TlsError> {
+    pub fn of_stock(
+        listening: CertificateFiles,
+        dialing: CertificateFiles,
+    ) -> Result<Tls, TlsError> {
         let depth = std::fs::read_to_string(SWITCH).ok().and_then(|text| depth_in(&text));
-        Tls::load(folder, depth.unwrap_or(DEPTH))
+        Tls::load(listening, dialing, depth.unwrap_or(DEPTH))
     }
 
-    /// Reads `glusterfs.pem`, `glusterfs.key` and `glusterfs.ca` in a folder.
-    ///
-    /// # Errors
-    /// As [`Tls::of_stock`].
-    pub fn load(folder: &Path, depth: usize) -> Result<Tls, TlsError> {
-        let stamps = stamps(folder);
-        let current = Arc::new(Mutex::new((TlsEnds::load(folder, depth)?, stamps)));
-        Ok(Tls { folder: folder.to_owned(), depth, current })
+    fn load(
+        listening: CertificateFiles,
+        dialing: CertificateFiles,
+        depth: usize,
+    ) -> Result<Tls, TlsError> {
+        let stamps = stamps([&listening, &dialing]);
+        let current = Arc::new(Mutex::new((TlsEnds::load(&listening, &dialing, depth)?, stamps)));
+        Ok(Tls { listening: listening.into(), dialing: dialing.into(), depth, current })
     }
 
     fn ends(&self) -> TlsEnds {
-        let (mut current, now) = (self.current.lock(), stamps(&self.folder));
+        let (mut current, now) = (self.current.lock(), stamps([&self.listening, &self.dialing]));
         if current.1 != now {
             current.1 = now;
-            match TlsEnds::load(&self.folder, self.depth) {
+            match TlsEnds::load(&self.listening, &self.dialing, self.depth) {
                 Ok(ends) => {
-                    tracing::info!(folder = %self.folder.display(), "certificates were read anew");
+                    tracing::info!("certificates were read anew");
                     current.0 = ends;
                 }
                 Err(error) => {
@@ -144,21 +183,21 @@ impl Tls {
 }
 
 impl TlsEnds {
-    fn load(folder: &Path, depth: usize) -> Result<TlsEnds, TlsError> {
-        let [pem, key, ca] = files_in(folder);
-        let chain = certificates(&pem)?;
-        let trusted = certificates(&ca)?;
-        let secret = PrivateKeyDer::from_pem_slice(&read(&key)?)
-            .map_err(|error| unusable(&key, text(&error)))?;
-        let trust = Arc::new(Trust::new(trusted, depth).map_err(|why| unusable(&ca, why))?);
-        let wrong = |error: rustls::Error| unusable(&pem, error.to_string());
-        let own = Arc::new(own_certificate(chain, secret).map_err(wrong)?);
-        let server = server_config(DEFAULT_VERSIONS, trust.clone(), own.clone());
-        let client = client_config(DEFAULT_VERSIONS, trust, own);
-        Ok(TlsEnds {
-            acceptor: Arc::new(server.map_err(wrong)?).into(),
-            connector: Arc::new(client.map_err(wrong)?).into(),
-        })
+    fn load(
+        listening: &CertificateFiles,
+        dialing: &CertificateFiles,
+        depth: usize,
+    ) -> Result<TlsEnds, TlsError> {
+        let wrong = |files: &CertificateFiles, error: rustls::Error| {
+            unusable(&files.certificate, error.to_string())
+        };
+        let (trust, own) = listening.load(depth)?;
+        let server =
+            server_config(DEFAULT_VERSIONS, trust, own).map_err(|error| wrong(listening, error))?;
+        let (trust, own) = dialing.load(depth)?;
+        let client =
+            client_config(DEFAULT_VERSIONS, trust, own).map_err(|error| wrong(dialing, error))?;
+        Ok(TlsEnds { acceptor: Arc::new(server).into(), connector: Arc::new(client).into() })
     }
 }
 

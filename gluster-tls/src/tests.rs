@@ -71,7 +71,12 @@ impl Folder {
     }
 
     fn load(&self) -> Tls {
-        Tls::load(self.path(), 1).unwrap()
+        self.try_load(None).unwrap()
+    }
+
+    fn try_load(&self, revoked: Option<PathBuf>) -> Result<Tls, TlsError> {
+        let files = CertificateFiles::in_folder(self.path());
+        Tls::load(CertificateFiles { revoked, ..files.clone() }, files, 1)
     }
 }
 
@@ -184,7 +189,7 @@ async fn certificates_of_version_1() {
     meet(&newer.load(), &below.load()).await.unwrap_err();
     // A key of another certificate is no key.
     std::fs::copy(b.path().join("glusterfs.key"), a.path().join("glusterfs.key")).unwrap();
-    assert!(Tls::load(a.path(), 1).is_err());
+    assert!(a.try_load(None).is_err());
 }
 
 /// Each handshake proves that the peer has the key, in either version of TLS.
@@ -238,7 +243,7 @@ fn files_that_are_missing_or_odd_are_named() {
     let check = |spoil: &dyn Fn(&Path), part: &str| {
         let folder = Folder::alone("a", 2);
         spoil(folder.path());
-        let error = Tls::load(folder.path(), 1).unwrap_err();
+        let error = folder.try_load(None).unwrap_err();
         assert!(error.to_string().contains(part), "{error}");
     };
     let remove =
@@ -258,4 +263,53 @@ fn the_switch_may_say_how_deep() {
     check("option transport.socket.ssl-cert-depth 3\n", Some(3));
     check("x\n  option   transport.socket.ssl-cert-depth 2", Some(2));
     check("option transport.socket.ssl-cert-depth many", None);
+}
+
+/// A bundle of all has the certificates of clients in it, and they have their keys.
+#[tokio::test]
+async fn only_an_authority_that_is_valid_signs_others() {
+    const END: &str = "basicConstraints=CA:FALSE";
+    let (node, authority) = (Folder::alone("node", 2), Folder::alone("authority", 2));
+    let is_let_in = async |signer: &Folder| {
+        let made = Folder::signed("made", signer, END);
+        node.trust(&[&node, signer]);
+        made.trust(&[&node]);
+        meet(&node.load(), &made.load()).await.is_ok()
+    };
+    assert!(is_let_in(&authority).await);
+    assert!(!is_let_in(&Folder::signed("client", &authority, END)).await);
+    authority.openssl("x509 -in glusterfs.pem -signkey glusterfs.key -days -1 -out old.pem");
+    std::fs::rename(authority.path().join("old.pem"), authority.path().join("glusterfs.pem"))
+        .unwrap();
+    assert!(!is_let_in(&authority).await);
+}
+
+#[tokio::test]
+async fn a_certificate_is_refused_from_when_a_list_names_it() {
+    let authority = Folder::alone("authority", 2);
+    let node = Folder::signed("node", &authority, "basicConstraints=CA:FALSE");
+    let clients = [
+        Folder::signed("a", &authority, "basicConstraints=CA:FALSE"),
+        Folder::plainly_signed("b", &authority),
+    ];
+    let lists = Some(authority.path().to_owned());
+    assert!(node.try_load(lists.clone()).unwrap_err().to_string().contains("no revocation list"));
+
+    let settings = "[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\ndefault_crl_days=2\n\
+                    certificate=glusterfs.pem\nprivate_key=glusterfs.key\n";
+    std::fs::write(authority.path().join("settings"), settings).unwrap();
+    std::fs::write(authority.path().join("index"), "").unwrap();
+    let publish = || authority.openssl("ca -config settings -gencrl -out 0123abcd.r0");
+    publish();
+    let listener = node.try_load(lists).unwrap();
+    for client in &clients {
+        meet(&listener, &client.load()).await.unwrap();
+        authority.openssl(&format!(
+            "ca -config settings -revoke {}/glusterfs.pem",
+            client.path().display()
+        ));
+        publish();
+        meet(&listener, &client.load()).await.unwrap_err();
+    }
+    meet(&listener, &node.load()).await.unwrap();
 }

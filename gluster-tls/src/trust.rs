@@ -4,6 +4,7 @@
 //! by an end.
 
 use crate::certificate;
+use crate::revoked::Revoked;
 use crate::verifier::{PROVIDER, PeerCheck};
 use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use rustls::{CertificateError, Error};
@@ -12,20 +13,40 @@ use webpki::{EndEntityCert, KeyUsage};
 #[derive(Debug)]
 pub struct Trust {
     bundle: Vec<CertificateDer<'static>>,
-    authorities: Vec<TrustAnchor<'static>>,
+    /// One for each certificate of the bundle. An anchor has neither dates nor says whether it may sign.
+    anchors: Vec<TrustAnchor<'static>>,
+    revoked: Revoked,
     depth: usize,
 }
 
 impl Trust {
     /// # Errors
     /// A certificate of the bundle that is none.
-    pub fn new(bundle: Vec<CertificateDer<'static>>, depth: usize) -> Result<Trust, String> {
+    pub fn new(
+        bundle: Vec<CertificateDer<'static>>,
+        revoked: Revoked,
+        depth: usize,
+    ) -> Result<Trust, String> {
         let anchor = |certificate: &CertificateDer<'static>| {
             webpki::anchor_from_trusted_cert(certificate).map(|anchor| anchor.to_owned())
         };
-        let authorities: Result<Vec<_>, _> = bundle.iter().map(anchor).collect();
-        let authorities = authorities.map_err(|error| error.to_string())?;
-        Ok(Trust { bundle, authorities, depth })
+        let anchors: Result<Vec<_>, _> = bundle.iter().map(anchor).collect();
+        let anchors = anchors.map_err(|error| error.to_string())?;
+        Ok(Trust { bundle, anchors, revoked, depth })
+    }
+
+    /// Those of the bundle that may sign now.
+    fn authorities(
+        &self,
+        now: UnixTime,
+    ) -> impl Iterator<Item = (&CertificateDer<'static>, &TrustAnchor<'static>)> {
+        self.bundle.iter().zip(&self.anchors).filter(move |(der, _)| {
+            certificate::read(der).is_ok_and(|one| {
+                certificate::is_authority(&one)
+                    && certificate::check_dates(&one, now).is_ok()
+                    && self.revoked.check(der).is_ok()
+            })
+        })
     }
 }
 
@@ -36,16 +57,19 @@ impl PeerCheck for Trust {
         between: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<(), Error> {
+        between.iter().chain([shown]).try_for_each(|one| self.revoked.check(one))?;
         if self.bundle.iter().any(|trusted| trusted == shown) {
             return certificate::check_dates(&certificate::read(shown)?, now);
         }
         let algorithms = &PROVIDER.signature_verification_algorithms;
+        let (signers, authorities): (Vec<_>, Vec<_>) =
+            self.authorities(now).map(|(der, anchor)| (der.clone(), anchor.clone())).unzip();
         if let Some(old) = certificate::version_1(shown) {
-            return certificate::check_issuer(&old, &self.bundle, algorithms, now);
+            return certificate::check_issuer(&old, &signers, algorithms, now);
         }
         let certificate = EndEntityCert::try_from(shown).map_err(refused)?;
         let path = |usage| {
-            let (algorithms, authorities) = (algorithms.all, &self.authorities);
+            let (algorithms, authorities) = (algorithms.all, &authorities);
             certificate.verify_for_usage(algorithms, authorities, between, now, usage, None, None)
         };
         // One certificate serves both ends, whichever of them it was made for.

@@ -12,7 +12,7 @@ use crate::serve::listener::{Security, Stream};
 use anyhow::Context;
 use async_trait::async_trait;
 use backend_local::SharedPort;
-use gluster_tls::Tls;
+use gluster_tls::{CertificateFiles, Tls};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -35,9 +35,30 @@ pub fn tls(settings: &Settings) -> anyhow::Result<Option<Tls>> {
     if !settings.secure_mgmt.unwrap_or_else(gluster_tls::is_switched_on) {
         return Ok(None);
     }
-    let tls = Tls::of_stock(certificate_folder_here()).context("management is to be encrypted")?;
+    let dialing = CertificateFiles::in_folder(certificate_folder_here());
+    let tls = Tls::of_stock(listening_files(settings), dialing)
+        .context("management is to be encrypted")?;
     tracing::info!("management connections are encrypted");
     Ok(Some(tls))
+}
+
+/// The value of `transport.socket.NAME` in `glusterd.vol`.
+fn socket_option<'s>(settings: &'s Settings, name: &str) -> Option<&'s str> {
+    let is_meant = |key: &str| key.strip_prefix("transport.socket.") == Some(name);
+    settings.other_options.iter().rfind(|(key, _)| is_meant(key)).map(|(_, value)| value.as_str())
+}
+
+/// As with stock's daemon, `glusterd.vol` names the files of the listening end alone.
+fn listening_files(settings: &Settings) -> CertificateFiles {
+    let usual = CertificateFiles::in_folder(certificate_folder_here());
+    let named = |name| socket_option(settings, name).map(PathBuf::from);
+    CertificateFiles {
+        certificate: named("ssl-own-cert").unwrap_or(usual.certificate),
+        key: named("ssl-private-key").unwrap_or(usual.key),
+        bundle: named("ssl-ca-list").unwrap_or(usual.bundle),
+        revoked: named("ssl-crl-path")
+            .filter(|path| !path.as_os_str().eq_ignore_ascii_case("null")),
+    }
 }
 
 /// How a command of the program calls daemons.
@@ -70,12 +91,18 @@ pub fn trust(is_encrypted: bool) -> &'static str {
 pub fn findings(settings: &Settings) -> Vec<String> {
     let url = super::address(&settings.coordinator).unwrap_or_default();
     let mut secrets = vec![certificate_folder_here().join("glusterfs.key")];
+    secrets.push(listening_files(settings).key);
+    secrets.dedup();
     secrets.extend(settings.http.tls.as_ref().map(|(_, key)| key.clone()));
     let is_readable = |path: &Path| {
         let found = std::fs::metadata(path);
         found.is_ok_and(|found| found.permissions().mode() & READ_BY_EVERYBODY != 0)
     };
     let mut found = warnings(&url, &secrets, is_readable);
+    let ciphers = ["ssl-cipher-list", "ssl-dh-param", "ssl-ec-curve"].into_iter();
+    found.extend(ciphers.filter(|name| socket_option(settings, name).is_some()).map(|name| {
+        format!("transport.socket.{name} in glusterd.vol has no effect: this daemon chooses among modern ciphers by itself")
+    }));
     let tokens = settings.http.token_file.iter().map(|path| path.display());
     found.extend(tokens.filter_map(|path| {
         let is_open = std::fs::metadata(path.to_string()).is_ok_and(|about| !is_roots_alone(&about));
@@ -124,8 +151,12 @@ fn warnings(url: &str, secrets: &[PathBuf], is_readable: impl Fn(&Path) -> bool)
 /// Files of certificates that this node uses; `is_encrypted`: management is.
 pub fn certificates(settings: &Settings, is_encrypted: bool) -> Vec<String> {
     let own = settings.http.tls.as_ref().map(|(certificate, _)| certificate.clone());
-    let stock = certificate_folder_here().join("glusterfs.pem");
-    let used = own.into_iter().chain(is_encrypted.then_some(stock));
+    let mut stock = vec![
+        certificate_folder_here().join("glusterfs.pem"),
+        listening_files(settings).certificate,
+    ];
+    stock.dedup();
+    let used = own.into_iter().chain(stock.into_iter().filter(|_| is_encrypted));
     used.map(|path| path.display().to_string()).collect()
 }
 

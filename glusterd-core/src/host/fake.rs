@@ -78,10 +78,6 @@ impl FakeHost {
 
     /// Ends a process as `kill -9` from outside would: its pid file stays.
     pub fn kill(&self, pid: i32) {
-        self.end(pid);
-    }
-
-    fn end(&self, pid: i32) {
         let mut state = self.state.lock();
         if let Some(process) = state.processes.remove(&pid) {
             if let Some(port) = brick_port(&process) {
@@ -154,6 +150,10 @@ impl Host for FakeHost {
 
     async fn unhealed_file(&self, path: &str, _: &[String]) -> io::Result<Option<Uuid>> {
         self.fs.device(path).map(|_| None)
+    }
+
+    async fn free_pid_file(&self, _: &str) -> io::Result<bool> {
+        Ok(false)
     }
 
     async fn process_usage(&self, pid: i32) -> Option<ProcessUsage> {
@@ -235,7 +235,7 @@ impl Host for FakeHost {
             state.faults.ignores_term
         };
         if signal == Signal::Kill || (signal == Signal::Term && !ignores_term) {
-            self.end(target.pid);
+            self.kill(target.pid);
         }
         Ok(true)
     }

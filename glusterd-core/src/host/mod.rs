@@ -20,6 +20,7 @@ mod hooks;
 mod mount_broker;
 mod mount_rules;
 mod mount_table;
+mod pid_lock;
 mod process;
 mod process_group;
 mod real;
@@ -166,6 +167,9 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// Alive: not a zombie, and a GlusterFS program. That it is *the* process is for the caller to
     /// judge from its arguments; numbers are reused.
     async fn process_of(&self, pid_file: &str) -> Option<Process>;
+
+    /// Replaces a pid file on which somebody holds a read lock, as no daemon could start with it. Whether somebody did.
+    async fn free_pid_file(&self, pid_file: &str) -> io::Result<bool>;
 
     /// Sends a signal, unless `target` has ended and its number went to another program.
     /// `false`: there was nothing to signal.

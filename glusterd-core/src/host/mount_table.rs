@@ -13,7 +13,8 @@ pub(super) struct MountLine {
 
 /// What is mounted at `dir`, a path without symbolic links.
 pub(super) fn mounted_at(dir: &str) -> io::Result<Option<MountLine>> {
-    Ok(mount_of(&std::fs::read_to_string("/proc/self/mounts")?, dir))
+    // Users mount where they like, also on names that are no UTF-8.
+    Ok(mount_of(&String::from_utf8_lossy(&std::fs::read("/proc/self/mounts")?), dir))
 }
 
 /// The first mount on `dir`, as stock takes it.

@@ -27,11 +27,13 @@ const SETUID: u32 = 0o4000;
 pub struct Command {
     pub program: String,
     pub args: Vec<String>,
+    /// It is killed when nobody waits for it any more.
+    pub ends_with_caller: bool,
 }
 
 impl Command {
     pub fn new(program: impl Into<String>) -> Command {
-        Command { program: program.into(), args: Vec::new() }
+        Command { program: program.into(), args: Vec::new(), ends_with_caller: false }
     }
 
     pub fn arg(mut self, arg: impl Into<String>) -> Command {
@@ -236,6 +238,7 @@ pub(super) fn prepared(command: &Command, env: &[(String, String)]) -> tokio::pr
     prepared
         .args(&command.args)
         .envs(env.iter().map(|(key, value)| (key, value)))
+        .kill_on_drop(command.ends_with_caller)
         .current_dir("/")
         .stdin(Stdio::null())
         .stdout(Stdio::null())

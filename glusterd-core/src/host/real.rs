@@ -130,6 +130,11 @@ impl Host for RealHost {
         blocking(move || super::heal_index::unhealed_file(&path, &ids)).await
     }
 
+    async fn free_pid_file(&self, pid_file: &str) -> io::Result<bool> {
+        let path = pid_file.to_owned();
+        blocking(move || super::pid_lock::free_pid_file(&path)).await
+    }
+
     async fn process_usage(&self, pid: i32) -> Option<ProcessUsage> {
         blocking(move || super::usage::process_usage(pid)).await
     }

@@ -17,7 +17,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -45,13 +45,34 @@ pub struct HttpEndpoint {
 
 /// Serves until `stop`; if the address can be had, it is when this returns.
 pub async fn serve(endpoint: HttpEndpoint, router: Router, stop: CancellationToken) {
-    let first = TcpListener::bind(endpoint.address).await;
-    tokio::spawn(async move {
-        tokio::select! {
-            () = accept_all(first, &endpoint, &router, &stop) => {}
-            () = stop.cancelled() => {}
+    let mut listeners = vec![(endpoint.address, TcpListener::bind(endpoint.address).await)];
+    if let Some(address) = other_loopback(endpoint.address) {
+        let bound = TcpListener::bind(address).await;
+        // A machine may lack the other family.
+        if bound.as_ref().err().is_none_or(|error| error.kind() == io::ErrorKind::AddrInUse) {
+            listeners.push((address, bound));
         }
-    });
+    }
+    for (address, first) in listeners {
+        let (endpoint, router, stop) =
+            (HttpEndpoint { address, ..endpoint.clone() }, router.clone(), stop.clone());
+        tokio::spawn(async move {
+            tokio::select! {
+                () = accept_all(first, &endpoint, &router, &stop) => {}
+                () = stop.cancelled() => {}
+            }
+        });
+    }
+}
+
+/// `localhost` leads to an address of each family. A user who listened at the other one would be sent tokens.
+fn other_loopback(address: SocketAddr) -> Option<SocketAddr> {
+    let other: IpAddr = match address.ip() {
+        IpAddr::V4(Ipv4Addr::LOCALHOST | Ipv4Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
+        IpAddr::V6(Ipv6Addr::LOCALHOST) => Ipv4Addr::LOCALHOST.into(),
+        _ => return None,
+    };
+    Some(SocketAddr::new(other, address.port()))
 }
 
 async fn accept_all(

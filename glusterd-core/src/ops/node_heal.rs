@@ -17,6 +17,8 @@ impl LocalNode {
     pub(super) async fn run_heal_tool(&self, asked: &RunHealTool) -> Result<String, Refusal> {
         let program = Command::new(format!("{}/glfsheal", library_folder()));
         let command = program.args([&asked.volume]).args(&asked.arguments);
+        // Who hangs up has his next turn at once, and could leave any number of them behind.
+        let command = Command { ends_with_caller: true, ..command };
         let ended = self.host.output(&command, HEAL_TOOL_TIMEOUT, OUTPUT_BYTES_MAX).await;
         let (exit, output) =
             ended.map_err(|error| Refusal::staged(format!("glfsheal: {}", reason(&error))))?;

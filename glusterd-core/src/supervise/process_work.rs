@@ -73,6 +73,13 @@ impl Supervisor {
     async fn launch(&self, command: &Command, pid_file: &str) -> Result<Launched, String> {
         let _place = self.launching.acquire().await.expect("never closed");
         tracing::debug!(program = command.program, args = command.args.join(" "), "launching");
+        match self.host.free_pid_file(pid_file).await {
+            Ok(false) => {}
+            Ok(true) => {
+                tracing::warn!(pid_file, "somebody held a lock on the pid file: it is replaced")
+            }
+            Err(err) => tracing::warn!(pid_file, %err, "locks on the pid file are not known"),
+        }
         let exit = self.host.run(command, LAUNCH_BOUND).await;
         match exit.map_err(|err| format!("{}: {err}", command.program))? {
             Exit::Code(0) => match self.host.process_of(pid_file).await {

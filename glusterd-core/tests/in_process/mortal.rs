@@ -187,6 +187,10 @@ macro_rules! through {
                 self.host.unhealed_file(path, ids).await
             }
 
+            async fn free_pid_file(&self, pid_file: &str) -> io::Result<bool> {
+                self.host.free_pid_file(pid_file).await
+            }
+
             async fn brick_usage(&self, path: &str, most: usize) -> io::Result<BrickUsage> {
                 self.host.brick_usage(path, most).await
             }

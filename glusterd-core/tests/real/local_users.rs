@@ -1,5 +1,6 @@
 //! What ordinary users of a node get of what the daemon does there as root.
 
+use super::operators::{TOKEN, with_tokens};
 use super::sandbox::{Kind, Sandbox};
 use std::time::Duration;
 
@@ -29,4 +30,76 @@ fn only_root_reaches_the_mounts_of_quota() {
     machine.until("nothing is left", Duration::from_secs(30), |machine| {
         machine.sh(left).out.is_empty()
     });
+}
+
+/// Starts a script of Python's as the user `nobody`; what it prints goes to `/run/nobody.out`.
+fn as_nobody(machine: &Sandbox, script: &str) -> std::process::Child {
+    std::fs::write(machine.path("/run/nobody.py"), script).unwrap();
+    std::fs::write(machine.path("/run/nobody.out"), "").unwrap();
+    machine.spawn("exec su nobody -s /bin/sh -c 'exec python3 -u /run/nobody.py' > /run/nobody.out")
+}
+
+fn await_word(machine: &Sandbox, word: &str) {
+    machine.until(word, Duration::from_secs(30), |it| it.read("/run/nobody.out").contains(word));
+}
+
+#[test]
+fn a_lock_on_its_pid_file_keeps_no_brick_down() {
+    let machine = Sandbox::started(Kind::Ours);
+    machine.must("volume create v node1:/srv/b/v force");
+    machine.must("volume start v");
+    let script = "import fcntl, time\nfile = open('/run/gluster/vols/v/node1-srv-b-v.pid')\nprint('open')\n\
+                  fcntl.lockf(file, fcntl.LOCK_SH)\nprint('locked')\ntime.sleep(100)";
+    let mut user = as_nobody(&machine, script);
+    await_word(&machine, "open");
+    machine.end("TERM");
+    machine.sh("kill -9 $(cat /run/gluster/vols/v/*.pid)");
+    await_word(&machine, "locked");
+    machine.start();
+    machine.until("the brick runs", Duration::from_secs(30), |machine| {
+        machine.gluster("volume status v --xml").out.contains("<status>1</status>")
+    });
+    user.kill().and_then(|()| user.wait()).unwrap();
+}
+
+/// Clients try that address first for `localhost`, and would send their tokens there.
+#[test]
+fn nobody_else_listens_for_http_on_the_other_loopback() {
+    let machine = with_tokens();
+    let script = "import errno, socket\n\
+                  try: socket.socket(socket.AF_INET6).bind(('::1', 24010)); print('got it.')\n\
+                  except OSError as error: print(errno.errorcode[error.errno] + '.')";
+    as_nobody(&machine, script).wait().unwrap();
+    assert_eq!(machine.read("/run/nobody.out"), "EADDRINUSE.\n");
+}
+
+#[test]
+fn who_hangs_up_leaves_no_heal_tool_behind() {
+    let machine = with_tokens();
+    machine.must("volume create v replica 2 node1:/srv/b/{a,b} force");
+    machine.must("volume start v");
+    machine.sh("kill -STOP $(cat /run/gluster/vols/v/*-a.pid)");
+    let script = format!(
+        "import socket, subprocess, time\ncaller = socket.create_connection(('127.0.0.1', 24010))\n\
+         caller.send(b'GET /api/v1/volumes/v/heal/files HTTP/1.1\\r\\nHost: localhost\\r\\n\
+         Authorization: Bearer {TOKEN}\\r\\n\\r\\n')\n\
+         while subprocess.call(['pgrep', 'glfsheal']): time.sleep(0.1)\nprint('runs')"
+    );
+    let mut user = as_nobody(&machine, &script);
+    await_word(&machine, "runs");
+    user.wait().unwrap();
+    let has_ended = |machine: &Sandbox| machine.sh("pgrep -r R,S,D glfsheal").exit == 1;
+    machine.until("the tool has ended", Duration::from_secs(8), has_ended);
+    machine.sh("kill -CONT $(cat /run/gluster/vols/v/*-a.pid)");
+}
+
+#[test]
+fn a_mount_with_an_odd_name_hides_no_file_system() {
+    let machine = Sandbox::started(Kind::Ours);
+    machine.must("volume create v node1:/srv/b/v force");
+    machine.must("volume start v");
+    assert_eq!(machine.sh("odd=/run/$'\\xff'; mkdir $odd && mount -t tmpfs none $odd").exit, 0);
+    let detail = machine.must("volume status v detail");
+    assert!(!detail.contains("Total Disk Space     : 0Bytes"), "{detail}");
+    assert!(!detail.contains("File System          : N/A"), "{detail}");
 }

@@ -132,3 +132,23 @@ fn a_login_opens_no_volume_that_names_its_certificates() {
     assert!(reads_with("Anyone"));
     assert!(!reads_with("Somebody"));
 }
+
+#[test]
+fn the_bundle_that_glusterd_vol_names_is_the_one_that_counts() {
+    let machine = super::service::own_settings();
+    let done = machine.sh(&format!(
+        "{FOLDER}; {CERTIFICATES}; \
+         openssl req -new -x509 -newkey rsa:2048 -nodes -keyout named.key -subj /CN=named -days 2 -out named.pem; \
+         sed -i '/^end-volume/i option transport.socket.ssl-ca-list /run/ssl/named.pem' /etc/glusterfs/glusterd.vol; \
+         glusterd"
+    ));
+    assert_eq!(done.exit, 0, "{done:?}");
+    let is_let_in = |name: &str| {
+        let done = machine.sh(&format!(
+            "cd /run/ssl; echo | timeout 10 openssl s_client -brief -tls1_2 -connect 127.0.0.1:24007 \
+             -cert {name}.pem -key {name}.key 2>&1"
+        ));
+        done.out.contains("CONNECTION ESTABLISHED")
+    };
+    assert_eq!([is_let_in("named"), is_let_in("glusterfs")], [true, false]);
+}
