@@ -11,6 +11,7 @@ use rustls::{CertificateError, Error, PeerMisbehaved};
 use rustls::{DigitallySignedStruct, crypto::WebPkiSupportedAlgorithms};
 use webpki::RawPublicKeyEntity;
 use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::ParsedExtension;
 use x509_parser::prelude::FromDer;
 use x509_parser::x509::X509Version;
 
@@ -75,9 +76,12 @@ pub fn is_authority(certificate: &X509Certificate<'_>) -> bool {
         _ => {
             let constraints = certificate.basic_constraints().ok().flatten();
             let signs = certificate.key_usage().ok().flatten().map(|it| it.value.key_cert_sign());
-            // As OpenSSL has it: either extension may say so, and neither may deny it.
+            let of_netscape = certificate.extensions().iter().any(|it| {
+                matches!(it.parsed_extension(), ParsedExtension::NSCertType(kind) if kind.ssl_ca())
+            });
+            // As OpenSSL has it: any extension may say so, and neither of the standard ones may deny it.
             let says = [constraints.map(|it| it.value.ca), signs];
-            says.contains(&Some(true)) && !says.contains(&Some(false))
+            (of_netscape || says.contains(&Some(true))) && !says.contains(&Some(false))
         }
     }
 }

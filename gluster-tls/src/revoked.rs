@@ -17,11 +17,11 @@ use x509_parser::prelude::{CertificateRevocationList, FromDer};
 #[derive(Debug, Default)]
 pub struct Revoked(BTreeSet<(Vec<u8>, Vec<u8>)>);
 
-/// The files of lists, in the order of their names. None if the folder cannot be read.
+/// The files of lists, in the order of their names, without links to nothing. None if the folder cannot be read.
 pub fn lists_in(folder: &Path) -> Vec<PathBuf> {
     let is_list = |path: &PathBuf| {
         let number = path.extension().and_then(|end| end.to_str()?.strip_prefix('r'));
-        number.is_some_and(|number| number.parse::<u32>().is_ok())
+        number.is_some_and(|number| number.parse::<u32>().is_ok()) && path.exists()
     };
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let mut lists: Vec<PathBuf> = entries.map(|entry| entry.path()).filter(is_list).collect();

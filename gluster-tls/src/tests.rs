@@ -277,6 +277,7 @@ async fn only_an_authority_that_is_valid_signs_others() {
         meet(&node.load(), &made.load()).await.is_ok()
     };
     assert!(is_let_in(&authority).await);
+    assert!(is_let_in(&Folder::signed("aged", &authority, "nsCertType=sslCA")).await);
     assert!(!is_let_in(&Folder::signed("client", &authority, END)).await);
     authority.openssl("x509 -in glusterfs.pem -signkey glusterfs.key -days -1 -out old.pem");
     std::fs::rename(authority.path().join("old.pem"), authority.path().join("glusterfs.pem"))
@@ -301,6 +302,7 @@ async fn a_certificate_is_refused_from_when_a_list_names_it() {
     std::fs::write(authority.path().join("index"), "").unwrap();
     let publish = || authority.openssl("ca -config settings -gencrl -out 0123abcd.r0");
     publish();
+    std::os::unix::fs::symlink("gone", authority.path().join("deadbeef.r0")).unwrap();
     let listener = node.try_load(lists).unwrap();
     for client in &clients {
         meet(&listener, &client.load()).await.unwrap();

@@ -191,6 +191,10 @@ impl Operation for AddBrick {
         Access::Change(self.volume.clone())
     }
 
+    fn moves_files(&self) -> bool {
+        true
+    }
+
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let missing =
             || Refusal::handler(format!("Unable to get volinfo for volume name {}", self.volume));

@@ -37,10 +37,27 @@ impl DetachPeer {
         Ok(DetachPeer { host, force: CommandArgs(dict).force() })
     }
 
+    /// By a name, or by its uuid. A machine that was installed anew may be a member twice: the one that is away is meant.
+    fn named(&self, view: &View) -> Result<Option<NodeId>, Refusal> {
+        let host = &self.host;
+        let called: Vec<NodeId> = view.peers_called(host).map(|peer| peer.id).collect();
+        let away: Vec<&NodeId> = called.iter().filter(|node| !view.alive.contains(node)).collect();
+        match (&called[..], &away[..]) {
+            ([], _) => Ok(NodeId::parse(host).filter(|node| view.peers.contains_key(node))),
+            ([one], _) | (_, &[one]) => Ok(Some(*one)),
+            _ => {
+                let uuids: Vec<String> = called.iter().map(NodeId::to_string).collect();
+                Err(Refusal::handler(format!(
+                    "Several members are called {host}. Give the uuid of one in the place of the name: {}",
+                    uuids.join(", ")
+                )))
+            }
+        }
+    }
+
     fn who(&self, view: &View, hosts: &HostTable) -> Result<NodeId, Refusal> {
         let host = &self.host;
-        let named = view.others().find(|peer| peer.hostnames.contains(host)).map(|peer| peer.id);
-        match named.or_else(|| hosts.node_at(view, host)) {
+        match self.named(view)?.or_else(|| hosts.node_at(view, host)) {
             Some(node) if node == view.me => {
                 Err(Refusal::handler(format!("{host} is localhost")).with_errno(code::LOCALHOST))
             }
@@ -128,6 +145,26 @@ impl Operation for DetachPeer {
 mod tests {
     use super::*;
     use crate::supervise::sample::{self, ME, OTHER};
+
+    #[test]
+    fn of_two_members_with_one_name_the_one_that_is_away_is_detached() {
+        let twin = NodeId(uuid::Uuid::from_u128(77));
+        let check = |host: &str, alive: &[NodeId], want: Option<NodeId>| {
+            let mut view = sample::with_other(sample::view(vec![]));
+            let peer = crate::model::Peer { id: twin, ..view.peers[&OTHER].clone() };
+            std::sync::Arc::make_mut(&mut view.peers).insert(twin, peer);
+            view.alive = alive.iter().copied().chain([ME]).collect();
+            let found = DetachPeer { host: host.into(), force: true }.named(&view);
+            assert_eq!(found.ok().flatten(), want, "{alive:?}");
+            if let [up] = alive {
+                assert_eq!(view.peer_called("other").unwrap().id, *up);
+            }
+        };
+        check("other", &[OTHER], Some(twin));
+        check("other", &[twin], Some(OTHER));
+        check("other", &[], None);
+        check(&twin.to_string(), &[], Some(twin));
+    }
 
     #[test]
     fn a_volume_that_is_there_alone_is_named() {

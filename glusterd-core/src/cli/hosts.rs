@@ -4,7 +4,7 @@
 //! then the names of the peers are looked up too. Facts: glusterd-utils.c `glusterd_hostname_to_uuid`,
 //! `gd_peerinfo_find_from_hostname`, :1340-1530 `glusterd_volume_brickinfo_get_by_brick` (v10.3).
 
-use crate::model::{BrickSpec, NodeId, Peer, Refusal, Volume};
+use crate::model::{BrickSpec, NodeId, Refusal, Volume};
 use crate::ops::{FindMember, HostFacts, LocateHosts, PlanContext};
 use crate::rpc::Dict;
 use crate::store::View;
@@ -81,8 +81,7 @@ impl HostTable {
             return Some(view.me);
         }
         // Behind an address translation a node has none of the addresses that its own name leads to.
-        let is_called = |peer: &&Peer| peer.hostnames.iter().any(|name| name == host);
-        if let Some(peer) = view.peers.values().find(is_called) {
+        if let Some(peer) = view.peer_called(host) {
             return Some(peer.id);
         }
         let leads_there =
@@ -146,6 +145,7 @@ pub fn refuse_unknown_host(view: &View, request: &Dict) -> Result<(), Refusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::Peer;
     use crate::model::PeerState;
     use crate::ops::scripted::{FRESH, ScriptedNodes};
     use crate::ops::{NodeInfo, NodeRequest, NodeResponse};

@@ -71,7 +71,7 @@ fn refusal(volume: &Volume, leaving: &Brick, why: &str) -> Refusal {
     let (name, brick) = (&volume.name, leaving.spec());
     Refusal::staged(format!(
         "Brick {brick} {why}. Start all bricks (gluster volume start {name} force) and wait until 'gluster volume heal \
-         {name} info' lists nothing. To give up what only this brick has, stop it first: gluster volume reset-brick \
-         {name} {brick} start"
+         {name} info' lists nothing; files in split-brain need your decision. To give up what only this brick has, stop \
+         it while the volume is started: gluster volume reset-brick {name} {brick} start"
     ))
 }

@@ -139,6 +139,10 @@ impl Operation for Defrag {
         Access::change_if(self.action != RebalanceAction::Status, &self.volume)
     }
 
+    fn moves_files(&self) -> bool {
+        matches!(self.action, RebalanceAction::Start(..))
+    }
+
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let volume = common::volume(cx.view, &self.volume)?;
         let removed = self.removal.as_deref().unwrap_or_default();

@@ -233,6 +233,10 @@ impl Operation for RemoveBrick {
         Access::Change(self.volume.clone())
     }
 
+    fn moves_files(&self) -> bool {
+        true
+    }
+
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let volume = handler_volume(cx.view, &self.volume)?;
         let found = find_bricks(cx, volume, &self.bricks).await?;

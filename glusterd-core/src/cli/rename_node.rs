@@ -132,8 +132,7 @@ fn leads_to_itself(host: &str) -> bool {
 
 /// By the pool, or by a brick.
 fn node_called(view: &View, name: &str) -> Option<NodeId> {
-    let is_called = |peer: &&Peer| peer.hostnames.iter().any(|known| known == name);
-    let of_pool = view.peers.values().find(is_called).map(|peer| peer.id);
+    let of_pool = view.peer_called(name).map(|peer| peer.id);
     let volumes = || view.volumes.values().chain(view.snapshot_volumes());
     let mut bricks = volumes().flat_map(|volume| &volume.bricks);
     of_pool.or_else(|| bricks.find(|brick| brick.host == name).map(|brick| brick.node))

@@ -299,6 +299,10 @@ impl Operation for ReplaceBrick {
         Access::Change(self.volume.clone())
     }
 
+    fn moves_files(&self) -> bool {
+        !self.resets()
+    }
+
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let commit = self.plan(cx).await.map_err(|no| no.with_errno(0))?;
         common::put_id(cx.view, &self.volume, reply);

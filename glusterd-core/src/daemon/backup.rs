@@ -22,28 +22,40 @@ use std::sync::Arc;
 /// Changes that other nodes may have seen and this one missed while it was away.
 const MISSED_MAX: u32 = 1000;
 
-/// Nodes keep the names that their bricks have got since the backup: the former ones may lead nowhere by now, and
-/// clients would lose those bricks. Returns the changes of name. To be done before versions are changed.
+/// Bricks keep the host names that they have got since the backup: the former ones may lead nowhere by now, and clients
+/// would lose those bricks. Returns the nodes that were renamed as a whole. To be done before versions are changed.
 pub fn keep_names(records: &mut Records, files: &View) -> Vec<HostRename> {
     let mut renames = Vec::new();
     for known in files.volumes.values() {
-        let saved = records.values.get(records.pool.volume(&known.name).name());
-        let Some((saved, _)) = saved.and_then(|value| decode_volume(value).ok()) else { continue };
+        let key = records.pool.volume(&known.name).name().to_owned();
+        let saved = records.values.get(&key).and_then(|value| decode_volume(value).ok());
         // The files may be older than the backup.
-        for brick in
-            saved.bricks.iter().filter(|_| saved.id == known.id && saved.version < known.version)
-        {
+        let is_earlier = |saved: &Volume| saved.id == known.id && saved.version < known.version;
+        let Some((mut saved, swept)) = saved.filter(|(saved, _)| is_earlier(saved)) else {
+            continue;
+        };
+        for brick in &mut saved.bricks {
             let now = known.bricks.iter().find(|now| now.reference() == brick.reference());
             let Some(now) = now.filter(|now| now.host != brick.host) else { continue };
             let rename =
                 HostRename { node: brick.node.0, from: brick.host.clone(), to: now.host.clone() };
-            if !renames.contains(&rename) {
+            if is_in_use(files, brick) {
+                brick.host = rename.to;
+            } else if !renames.contains(&rename) {
                 renames.push(rename);
             }
         }
+        records.values.insert(key, encode_volume(&saved, swept).into());
     }
     renames.iter().for_each(|rename| rename_node(records, rename));
     renames
+}
+
+/// Whether the brick's node still has the brick's host name. Then the brick alone has moved, as to another network.
+fn is_in_use(files: &View, former: &Brick) -> bool {
+    let mut bricks = files.volumes.values().flat_map(|volume| &volume.bricks);
+    bricks.any(|brick| brick.node == former.node && brick.host == former.host)
+        || files.peers.get(&former.node).is_some_and(|peer| peer.hostnames.contains(&former.host))
 }
 
 fn rename_node(saved: &mut Records, rename: &HostRename) {
@@ -211,6 +223,16 @@ mod tests {
         };
         check(4, "new");
         check(2, "h");
+    }
+
+    #[test]
+    fn a_brick_that_has_moved_to_another_network_renames_no_other() {
+        let saved = Volume { version: 3, ..sample::volume("v", &["/a", "/b"]) };
+        let mut known = Volume { version: 4, ..saved.clone() };
+        known.bricks[0].host = "storage".into();
+        let mut records = backup(&[&saved]);
+        assert_eq!(keep_names(&mut records, &sample::view(vec![known.clone()])), []);
+        assert_eq!(decode_volume(&records.values[&key("v")]).unwrap().0.bricks, known.bricks);
     }
 
     #[test]

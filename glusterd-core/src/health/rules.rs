@@ -91,6 +91,14 @@ fn node_away(view: &View, peer: &Peer) -> Option<Finding> {
     let has_bricks =
         view.volumes.values().any(|volume| volume.local_bricks(peer.id).next().is_some());
     let severity = if has_bricks { Severity::Error } else { Severity::Warning };
+    if let Some(now) = view.peer_called(&name).filter(|now| view.alive.contains(&now.id)) {
+        let reason = format!(
+            "{name} is a member twice: it runs as {}, and {} is away. It may have been installed anew",
+            now.id, peer.id
+        );
+        let remedy = format!("'gluster peer detach {name} force' takes the one out that is away");
+        return Some(finding("node-away", severity, &name, reason, remedy));
+    }
     let reason =
         format!("{name} is away: its glusterd has no session with the coordination service");
     let remedy = format!(

@@ -16,8 +16,7 @@ const LOOK_AGAIN: Duration = Duration::from_secs(60);
 
 /// The member of the pool that has this name, or this uuid.
 pub fn member(view: &View, name: &str) -> Option<NodeId> {
-    let called = |hostnames: &[String]| hostnames.iter().any(|known| known == name);
-    let named = view.peers.values().find(|peer| called(&peer.hostnames)).map(|peer| peer.id);
+    let named = view.peer_called(name).map(|peer| peer.id);
     named.or_else(|| NodeId::parse(name).filter(|id| view.peers.contains_key(id)))
 }
 

@@ -194,6 +194,11 @@ pub trait Operation: Send + Sync {
         false
     }
 
+    /// It changes on which bricks files are: a client that does not hear of it writes to the wrong ones.
+    fn moves_files(&self) -> bool {
+        false
+    }
+
     /// A further request of a command whose first one has waited for the changes of other nodes: it does not ask the
     /// coordination service again.
     fn is_continuation(&self) -> bool {

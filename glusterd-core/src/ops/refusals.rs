@@ -106,6 +106,21 @@ pub(super) fn with_exchange(mut refusal: Refusal, stock: &[String], is_away: boo
     refusal
 }
 
+/// Stock's daemon hears of no change, and keeps its clients: they do not go to a daemon that knows of it.
+///
+/// # Errors
+/// There are such members; `stock` has their names.
+pub(super) fn refuse_beside_stock(stock: &[String]) -> Result<(), Refusal> {
+    if stock.is_empty() {
+        return Ok(());
+    }
+    Err(Refusal::staged(format!(
+        "{STOCK} on {}: its clients would not hear of this change, and miss files or write them to the wrong bricks. \
+         Exchange it there first.",
+        stock.join(", ")
+    )))
+}
+
 /// As stock begins it, and then what the node says of it.
 pub(super) fn unconverged_text(view: &View, failed: &[NodeFailed]) -> String {
     let text = |(node, text): &NodeFailed| {

@@ -68,6 +68,10 @@ impl Operation for IfUnchanged {
         self.operation.ignores_quorum()
     }
 
+    fn moves_files(&self) -> bool {
+        self.operation.moves_files()
+    }
+
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let now = cx.view.volumes.get(&self.volume);
         if !now.is_some_and(|volume| self.tag.fits(volume)) {

@@ -135,6 +135,16 @@ impl View {
         self.peers.values().filter(|peer| peer.id != self.me)
     }
 
+    /// The member of this name. A machine that was installed anew may be a member twice: then the one that is up.
+    pub fn peer_called(&self, name: &str) -> Option<&Peer> {
+        self.peers_called(name).min_by_key(|peer| !self.alive.contains(&peer.id))
+    }
+
+    /// All members of this name, this node too.
+    pub fn peers_called(&self, name: &str) -> impl Iterator<Item = &Peer> {
+        self.peers.values().filter(move |peer| peer.hostnames.iter().any(|known| known == name))
+    }
+
     /// Whether enough members are up: more than half of them, or the pool's own ratio.
     ///
     /// Source: glusterd-server-quorum.c:200-330 (v10.3).

@@ -260,7 +260,7 @@ impl Supervisor {
         self.end_process(&running.reference()).await
     }
 
-    async fn terminate(
+    pub(super) async fn terminate(
         &self,
         key: &BrickKey,
         process: &Running,

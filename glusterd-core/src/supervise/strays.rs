@@ -3,6 +3,8 @@
 //! One is ended if its volume was deleted or its brick taken out. Where nothing proves that, it serves
 //! clients on, and the log says how to end it.
 
+use super::brick::adopted;
+use super::record::BrickKey;
 use super::supervisor::Supervisor;
 use crate::host::{Dirs, Process};
 use crate::model::{Brick, Volume, VolumeId};
@@ -57,6 +59,10 @@ fn fate(
     }
 }
 
+fn file_name(path: &str) -> &str {
+    path.rsplit_once('/').map_or(path, |(_, name)| name)
+}
+
 fn is_own(volume: &Volume, process: Option<&Process>, view: &View) -> bool {
     let path = process.and_then(|process| process.option("--brick-name"));
     volume.local_bricks(view.me).any(|(_, brick)| path == Some(&*brick.path))
@@ -91,11 +97,10 @@ impl Supervisor {
     /// # Errors
     /// A process from before this daemon serves the brick under another name of its volume.
     pub(super) async fn refuse_served(&self, brick: &Brick, pid_file: &str) -> Result<(), String> {
-        let file = pid_file.rfind('/').map_or(pid_file, |at| &pid_file[at..]);
         let first = self.first_pid_files.get_or_init(|| self.pid_files()).await;
         for (folder, other) in first {
             if other != pid_file
-                && other.ends_with(file)
+                && file_name(other) == file_name(pid_file)
                 && let Some(Process { pid, .. }) = self.process_of_brick(other, brick).await
             {
                 return Err(format!(
@@ -104,6 +109,35 @@ impl Supervisor {
             }
         }
         Ok(())
+    }
+
+    /// Takes a brick that goes on under another name of its volume out of a shared process, which has the bricks of other
+    /// volumes too. `false`: it is no such brick.
+    async fn detach_renamed(&self, view: &View, pid_file: &str, process: &Process) -> bool {
+        let Some(running) = adopted(process).filter(|_| process.has("--brick-mux")) else {
+            return false;
+        };
+        for volume in view.volumes.values() {
+            for (_, brick) in volume.local_bricks(view.me) {
+                let now = self.host.dirs().brick_pid_file(volume, brick);
+                // The same folder may have become a brick of a new volume, and run in this process.
+                if file_name(&now) != file_name(pid_file)
+                    || self.process_of_brick(pid_file, brick).await.is_none()
+                    || self.process_of_brick(&now, brick).await.is_some()
+                {
+                    continue;
+                }
+                match self
+                    .terminate(&BrickKey::new(&volume.name, &brick.path), &running, false)
+                    .await
+                {
+                    Ok(()) => self.unlink(pid_file).await,
+                    Err(err) => tracing::error!(pid_file, err, "a brick that nothing wants stays"),
+                }
+                return true;
+            }
+        }
+        false
     }
 
     async fn judge(&self, view: &View, folder: &str, pid_file: &str) {
@@ -126,7 +160,15 @@ impl Supervisor {
                 );
             }
             StrayFate::End => {
-                tracing::warn!(pid_file, "its volume was deleted, or the brick taken out");
+                tracing::warn!(
+                    pid_file,
+                    "its volume was deleted or renamed, or the brick taken out"
+                );
+                if let Some(process) = &process
+                    && self.detach_renamed(view, pid_file, process).await
+                {
+                    return;
+                }
                 // A brick that was attached to another volume's process has a copy of its number;
                 // that process does not carry this file's name and is left alone.
                 if let Err(err) = self.end_by_pid_file(pid_file, pid_file).await {

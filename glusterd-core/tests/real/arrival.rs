@@ -231,3 +231,31 @@ fn the_daemons_of_a_volume_run_on() {
     field.each(&NODES, |node| field.start(node));
     is_one_pool(&field, &ran);
 }
+
+/// Its clients would go on with the former bricks, miss the files that move, and make them a second time.
+#[test]
+fn no_files_move_while_a_member_runs_stocks_daemon() {
+    let field = stock();
+    field.must(1, "volume create e node{1,2}:/srv/b/e");
+    field.must(1, "volume start e");
+    for node in [1, 2] {
+        field.node(node).end("TERM");
+        field.start(node);
+    }
+    field.until("node3 is known to run stock's daemon", SETTLE, |field| {
+        let is_ready = field.gluster(1, "volume set e user.a b").exit == 0;
+        is_ready
+            && field.gluster(1, "volume create x node3:/srv/b/x").err.contains("exchange it there")
+    });
+    let add = "volume add-brick e node{1,2}:/srv/b/more";
+    for command in
+        [add, "volume rebalance e start force", "volume remove-brick e node2:/srv/b/e start"]
+    {
+        let done = field.gluster(1, command);
+        assert!(done.exit != 0 && done.err.contains("runs on node3: its clients"), "{done:?}");
+    }
+    field.node(3).end("TERM");
+    field.start(3);
+    field.agree(&NODES).unwrap();
+    field.must(1, add);
+}

@@ -279,3 +279,30 @@ fn line_breaks_stay_out_of_the_files() {
     }
     assert_eq!(sandbox.sh("cat /var/lib/glusterd/vols/*/info"), before);
 }
+
+/// Whichever of the two volumes has begun the process, the other one runs on in it.
+#[test]
+fn a_renamed_volume_leaves_a_shared_process_to_the_others() {
+    for order in [["v", "w"], ["w", "v"]] {
+        let sandbox = Sandbox::started(Kind::Ours);
+        sandbox.must("volume set all cluster.brick-multiplex on");
+        for name in order {
+            sandbox.must(&format!("volume create {name} node1:/srv/b/{name} force"));
+            sandbox.must(&format!("volume start {name}"));
+        }
+        let shared = sandbox.sh("pgrep -x glusterfsd").out;
+        assert_eq!(sandbox.sh("mount -t glusterfs node1:/w /mnt/m").exit, 0);
+        let writer = Writer::begin(&sandbox);
+        sandbox.end("TERM");
+        assert_eq!(sandbox.sh("cd /var/lib/glusterd/vols && mv v new").exit, 0);
+        sandbox.start();
+        sandbox.until("the decision", SETTLE, |sandbox| {
+            sandbox.sh("glusterd coordinator keep files --yes");
+            sandbox.gluster("volume set new user.a b").exit == 0
+        });
+        let use_it = "mkdir -p /mnt/new && mount -t glusterfs node1:/new /mnt/new && touch /mnt/new/f && umount /mnt/new";
+        sandbox.until("it is served", SETTLE, |sandbox| sandbox.sh(use_it).exit == 0);
+        writer.end(&sandbox);
+        assert!(sandbox.sh("pgrep -x glusterfsd").out.contains(&shared), "{order:?}");
+    }
+}
