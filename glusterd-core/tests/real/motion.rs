@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::field::{Backend, Field, Plan};
 use super::sandbox::{Kind, Sandbox};
-use super::writer::Writer;
 
 /// A few small files, on a machine that may be busy.
 const MOVED: Duration = Duration::from_secs(60);
@@ -148,19 +147,28 @@ fn a_brick_with_former_files_does_not_come_back_as_a_copy() {
 }
 
 /// One copy of three is no quorum, and a client that finds no port asks again after three seconds.
+/// No file is open meanwhile: GlusterFS's client loses those that most copies lack, with stock's daemon too.
 #[test]
-fn one_brick_becomes_three_copies_under_a_mount_that_writes() {
+fn one_brick_becomes_three_copies_under_a_mount_that_makes_folders() {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);
     field.must(1, "volume create v node1:/srv/b/v force");
     field.must(1, "volume start v");
     field.mount("v");
-    let writer = Writer::begin(&field.client);
+    let changing = "n=0; until [ -e /run/stop ]; do mkdir /mnt/m/d$((n += 1)); sleep 0.05; done 2> /run/errors";
+    let mut changing = field.client.spawn(changing);
     field.must(1, "volume add-brick v replica 3 node{2,3}:/srv/b/v force");
     field.until("the new copies have the first file", MOVED, |field| {
         let _not_up_yet = field.gluster(1, "volume heal v");
         [2, 3].iter().all(|node| field.node(*node).sh("cat /srv/b/v/probe").out == "x\n")
     });
-    writer.end(&field.client);
+    field.until("the mount makes folders on all copies", MOVED, |field| {
+        let next = "sleep 1; cd /srv/b/v; ls -d d* | wc -l";
+        let counts = [0, 1].map(|_| field.node(3).sh(next).out);
+        counts[0] != counts[1]
+    });
+    field.client.sh("touch /run/stop");
+    changing.wait().unwrap();
+    assert_eq!(field.client.read("/run/errors"), "");
 }
 
 /// Stock's daemon takes the brick out, and clients read what the others have.
