@@ -8,7 +8,7 @@
 use super::common::CommandArgs;
 use super::hosts::HostTable;
 use super::peers::NO_QUORUM;
-use crate::membership::without_master;
+use crate::membership::{member, without_master};
 use crate::model::{Brick, NodeId, PeerState, Refusal};
 use crate::ops::{Access, AwaitGone, Commit, Operation, PlanContext};
 use crate::options::MASTERS;
@@ -43,7 +43,7 @@ impl DetachPeer {
         let called: Vec<NodeId> = view.peers_called(host).map(|peer| peer.id).collect();
         let away: Vec<&NodeId> = called.iter().filter(|node| !view.alive.contains(node)).collect();
         match (&called[..], &away[..]) {
-            ([], _) => Ok(NodeId::parse(host).filter(|node| view.peers.contains_key(node))),
+            ([], _) => Ok(member(view, host)),
             ([one], _) | (_, &[one]) => Ok(Some(*one)),
             _ => {
                 let uuids: Vec<String> = called.iter().map(NodeId::to_string).collect();

@@ -145,8 +145,7 @@ pub fn refuse_unknown_host(view: &View, request: &Dict) -> Result<(), Refusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Peer;
-    use crate::model::PeerState;
+    use crate::model::{Peer, PeerState};
     use crate::ops::scripted::{FRESH, ScriptedNodes};
     use crate::ops::{NodeInfo, NodeRequest, NodeResponse};
     use crate::supervise::sample::{self, ME, OTHER};

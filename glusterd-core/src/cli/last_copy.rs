@@ -44,9 +44,17 @@ pub async fn refuse_last_copies(
         }
         let ids = staying.iter().map(|brick| brick.id.clone()).collect();
         let asked = FindUnhealed { path: leaving.path.clone(), ids };
-        if let Ok(Some(gfid)) = cx.ask(leaving.node, asked).await {
-            let why = format!("has files that are not healed on {others} yet, as <gfid:{gfid}>");
-            return Err(refusal(volume, leaving, &why));
+        match cx.ask(leaving.node, asked).await {
+            Ok(None) => {}
+            Ok(Some(gfid)) => {
+                let why =
+                    format!("has files that are not healed on {others} yet, as <gfid:{gfid}>");
+                return Err(refusal(volume, leaving, &why));
+            }
+            Err(error) => {
+                let (brick, why) = (leaving.spec(), error.text());
+                tracing::warn!(%brick, why, "it is not known whether other copies have this brick's files");
+            }
         }
     }
     Ok(())

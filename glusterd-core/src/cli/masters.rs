@@ -4,8 +4,7 @@
 
 use crate::membership::member;
 use crate::model::Refusal;
-use crate::options::MASTERS;
-use crate::options::master_names;
+use crate::options::{MASTERS, master_names};
 use crate::store::View;
 use std::collections::BTreeSet;
 

@@ -43,9 +43,9 @@ pub(super) fn unhealed_file(brick: &str, ids: &[String]) -> io::Result<Option<Uu
 
 fn has_missed(path: &str, id: &str) -> bool {
     let (name, mut counters) = (format!("trusted.afr.{id}"), [0u8; 12]);
-    // A link of a client's has the attribute itself, and may lead anywhere.
-    let is_own_link = rustix::fs::lgetxattr(path, "trusted.gfid", &mut [0u8; 16][..]).is_ok();
-    let read = match is_own_link {
+    // Only the link to a folder has no id and is followed. A client's link may lead anywhere.
+    let has_own_id = rustix::fs::lgetxattr(path, "trusted.gfid", &mut [0u8; 16][..]).is_ok();
+    let read = match has_own_id {
         true => rustix::fs::lgetxattr(path, &name, &mut counters[..]),
         false => rustix::fs::getxattr(path, &name, &mut counters[..]),
     };
