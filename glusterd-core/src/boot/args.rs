@@ -58,6 +58,8 @@ pub enum Invocation {
     Print(String),
     /// Do this and exit.
     Once(CommandOnce),
+    /// Give systemd the reservations of the ports, and exit.
+    ReservePorts,
 }
 
 /// A command of the program itself, if the line begins with one.
@@ -84,6 +86,9 @@ pub fn parse(words: &[OsString], release: Release) -> Result<Invocation, UsageEr
     }
     if words.get(1).is_some_and(|word| word == pages::WORD) {
         return pages::print(&words[2..]).map(Invocation::Print);
+    }
+    if matches!(words, [_, word] if word == "reserve-ports") {
+        return Ok(Invocation::ReservePorts);
     }
     let mut command = command();
     let matches = command.try_get_matches_from_mut(words).map_err(|error| usage_error(&error))?;

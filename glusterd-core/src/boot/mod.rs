@@ -27,6 +27,7 @@ mod logging;
 mod operator_args;
 mod option_table;
 mod pages;
+mod reserve;
 mod settings;
 mod signals;
 mod start;

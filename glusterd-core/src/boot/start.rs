@@ -28,7 +28,7 @@ use super::signals::Signals;
 use super::usage::UsageError;
 use super::valid_settings::merge_what_is_valid;
 use super::volfile::VOLFILE_BYTES_MAX;
-use super::{directories, limits, logging};
+use super::{directories, limits, logging, reserve};
 use crate::host::release_here;
 
 /// After TERM the daemon has this long to close its sessions and listeners.
@@ -89,6 +89,13 @@ fn prepare(words: &[OsString]) -> Result<Prepared, UsageError> {
                 return Err(failure(1)(mistake));
             }
             return Ok(Prepared::Once(Box::new(settings), command));
+        }
+        Invocation::ReservePorts => {
+            // Settings that cannot be read keep the daemon down, which is when the reservation counts most.
+            let settings = load(&Args::default()).unwrap_or_default();
+            return reserve::reserve_ports(&settings)
+                .map(|()| Prepared::Done(0))
+                .map_err(failure(1));
         }
         Invocation::Print(text) => {
             let shown = io::stdout().write_all(text.as_bytes());

@@ -7,7 +7,9 @@ use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus};
 use super::graphs::VolumeGraphs;
 use super::motion::{blame_new, expect_new, mark_new};
 use crate::model::{Brick, BrickSpec, Kind, Layout, Refusal, Status, Volume};
-use crate::ops::{Access, AwaitClients, CommandHooks, Commit, Operation, PlanContext};
+use crate::ops::{
+    Access, AwaitClients, CommandHooks, Commit, FindOpenFile, Operation, PlanContext,
+};
 use crate::options::set_client_threads;
 use crate::rpc::Dict;
 use async_trait::async_trait;
@@ -160,6 +162,36 @@ impl AddBrick {
     }
 }
 
+/// Whether clients need more copies of a file than the volume has had, before any is healed.
+fn outgrows_quorum(volume: &Volume, layout: &Layout) -> bool {
+    let had = volume.layout.leaf();
+    let count = volume.options.value("cluster.quorum-count").and_then(|count| count.parse().ok());
+    match volume.options.value("cluster.quorum-type") {
+        Some("none") => false,
+        Some("fixed") => count.is_some_and(|count: usize| count > had),
+        _ => 2 * had < layout.leaf(),
+    }
+}
+
+/// Clients open their files anew on the new bricks, and lose those that too few copies have. Stock's daemon does not look.
+async fn refuse_open_files(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
+    let name = &volume.name;
+    let ask = |brick: &Brick| {
+        (brick.node, FindOpenFile { volume: name.to_string(), path: brick.path.clone() })
+    };
+    // Of a node that does not answer nothing is known.
+    let found = cx.ask_each(volume.bricks.iter().map(ask).collect()).await;
+    match found.into_iter().find_map(|(_, file)| file.ok()?) {
+        None => Ok(()),
+        Some(file) => Err(Refusal::staged(format!(
+            "Clients have files of {name} open, such as {file}. They would fail with 'Bad file descriptor', since too few \
+             copies have them for a quorum. Close them; or add one copy at a time, and wait in between until 'gluster \
+             volume heal {name} info' lists nothing; or do without a quorum until then: gluster volume set {name} \
+             cluster.quorum-type none"
+        ))),
+    }
+}
+
 /// Bricks that make up further subvolumes like those that are there.
 fn whole_sets(layout: Layout, new: usize) -> Result<Layout, Refusal> {
     match new % layout.leaf() {
@@ -208,6 +240,10 @@ impl Operation for AddBrick {
         if raises && !self.force {
             self.check_up(cx, volume).await?;
         }
+        let lacks_quorum = raises && volume.is_started() && outgrows_quorum(volume, &layout);
+        if lacks_quorum {
+            refuse_open_files(cx, volume).await?;
+        }
         let placed = wanted.place(cx, &found).await?;
         if raises {
             refuse_former_files(&placed)?;
@@ -228,10 +264,10 @@ impl Operation for AddBrick {
         mark_new(cx, &after, &placed, !empty.is_empty(), self.force).await?;
         if !empty.is_empty() {
             blame_new(cx, &after, empty, false).await?;
-            // The former copies are no quorum by themselves. The mount of `blame_new` must not wait, so this comes after it.
-            if 2 * volume.layout.leaf() < after.layout.leaf() {
-                expect_new(cx, &placed).await;
-            }
+        }
+        // The mount of `blame_new` must not wait for the new bricks, so this comes after it.
+        if lacks_quorum {
+            expect_new(cx, &placed).await;
         }
         common::put_id(cx.view, &self.volume, reply);
         Ok(Some(Commit {

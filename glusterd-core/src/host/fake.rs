@@ -266,6 +266,10 @@ impl Host for FakeHost {
         self.state.lock().open.contains(&(pid, path.to_owned()))
     }
 
+    async fn open_file(&self, _: i32, _: &str) -> Option<String> {
+        None
+    }
+
     async fn client_mounts(&self) -> Vec<super::ClientMount> {
         Vec::new()
     }
@@ -287,10 +291,8 @@ impl Host for FakeHost {
     }
 
     async fn contact(&self, host: &str, _port: u16) -> Contact {
-        match self.state.lock().reachable.contains(host) {
-            true => Contact::Accepted(address_of(host)),
-            false => Contact::Silent,
-        }
+        let is_reachable = self.state.lock().reachable.contains(host);
+        if is_reachable { Contact::Accepted(address_of(host)) } else { Contact::Silent }
     }
 
     fn own_addresses(&self) -> io::Result<Vec<std::net::IpAddr>> {

@@ -20,7 +20,9 @@ mod hooks;
 mod mount_broker;
 mod mount_rules;
 mod mount_table;
+mod open_files;
 mod pid_lock;
+mod port_reservation;
 mod process;
 mod process_group;
 mod real;
@@ -43,6 +45,7 @@ pub use fs::BrickFs;
 pub use fs_detail::FsDetail;
 pub use hooks::{EVENTS as HOOK_EVENTS, GSYNC_CREATE, HookQueue, HookRun, NODE_ARGUMENT, Phase};
 pub use mount_broker::MountBroker;
+pub use port_reservation::{listen_tcp, reserve_port};
 pub use process::{Command, Exit, Process, ProcessRef, Signal};
 pub use real::RealHost;
 pub use release::{
@@ -187,6 +190,8 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
 
     /// Whether the process holds `path` open: tells which process carries an attached brick.
     async fn holds_open(&self, pid: i32, path: &str) -> bool;
+    /// A file that the process has open for a client of this brick, by its path in the volume or its gfid.
+    async fn open_file(&self, pid: i32, brick: &str) -> Option<String>;
 
     /// GlusterFS's mounts on this machine that get their volfiles from daemons.
     async fn client_mounts(&self) -> Vec<ClientMount>;

@@ -221,6 +221,11 @@ impl Host for RealHost {
         blocking(move || process::holds_open(pid, &path)).await
     }
 
+    async fn open_file(&self, pid: i32, brick: &str) -> Option<String> {
+        let brick = brick.to_owned();
+        blocking(move || super::open_files::open_file(pid, &brick)).await
+    }
+
     async fn client_mounts(&self) -> Vec<super::ClientMount> {
         blocking(super::client_mounts::client_mounts).await
     }

@@ -11,6 +11,7 @@ pub struct TcpSocket {
     pub local: SocketAddr,
     pub remote: SocketAddr,
     pub is_established: bool,
+    pub is_listening: bool,
     pub uid: u32,
     /// 0 if no process holds it.
     pub inode: u64,
@@ -27,6 +28,7 @@ pub fn tcp_sockets() -> io::Result<Vec<TcpSocket>> {
             local: listed_address(fields.get(1)?)?,
             remote: listed_address(fields.get(2)?)?,
             is_established: *fields.get(3)? == "01",
+            is_listening: *fields.get(3)? == "0A",
             uid: fields.get(7)?.parse().ok()?,
             inode: fields.get(9)?.parse().ok()?,
         })

@@ -4,6 +4,7 @@
 
 use super::access::LocalUser;
 use super::places::{ConnectionPlace, ConnectionPlaces};
+use crate::host::listen_tcp;
 use crate::serve::ConnectionPeer;
 use crate::serve::admission::CallerGroup;
 use crate::serve::origin::by_loopback;
@@ -45,9 +46,9 @@ pub struct HttpEndpoint {
 
 /// Serves until `stop`; if the address can be had, it is when this returns.
 pub async fn serve(endpoint: HttpEndpoint, router: Router, stop: CancellationToken) {
-    let mut listeners = vec![(endpoint.address, TcpListener::bind(endpoint.address).await)];
+    let mut listeners = vec![(endpoint.address, listen_tcp(endpoint.address))];
     if let Some(address) = other_loopback(endpoint.address) {
-        let bound = TcpListener::bind(address).await;
+        let bound = listen_tcp(address);
         // A machine may lack the other family.
         if bound.as_ref().err().is_none_or(|error| error.kind() == io::ErrorKind::AddrInUse) {
             listeners.push((address, bound));
@@ -130,7 +131,7 @@ async fn bound(mut attempt: io::Result<TcpListener>, address: SocketAddr) -> Tcp
             Err(_) => {}
         }
         sleep(BIND_RETRY).await;
-        attempt = TcpListener::bind(address).await;
+        attempt = listen_tcp(address);
     }
 }
 

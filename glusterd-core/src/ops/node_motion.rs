@@ -10,7 +10,9 @@
 
 use super::node::{LocalNode, no_such_volume, unwritable};
 use super::node_locks::{GLUSTERFS, MOUNT_BOUND, make_mount_folder, unmount};
-use super::request::{BlameEmpty, CallService, FindUnhealed, ResumeBrick, SuspendBrick};
+use super::request::{
+    BlameEmpty, CallService, FindOpenFile, FindUnhealed, ResumeBrick, SuspendBrick,
+};
 use super::response::RebalanceState;
 use crate::host::{Command, Host};
 use crate::model::{Counts, DefragStatus, Refusal, Task, Volume, VolumeName};
@@ -161,6 +163,21 @@ impl LocalNode {
         let found = self.host.unhealed_file(&asked.path, &asked.ids).await;
         let gfid = found.map_err(|error| Refusal::staged(crate::host::reason(&error)))?;
         Ok(gfid.map(|gfid| gfid.to_string()))
+    }
+
+    /// Looks again and again for half a second: a busy client has each of its files open for a moment only.
+    pub(super) async fn find_open_file(&self, asked: &FindOpenFile) -> Option<String> {
+        const LOOKS: u32 = 50;
+        const PAUSE: Duration = Duration::from_millis(10);
+        let view = self.store.view();
+        let process = self.supervisor.brick(&view.volume(&asked.volume)?.name, &asked.path)?;
+        for _ in 0..LOOKS {
+            if let Some(file) = self.host.open_file(process.pid, &asked.path).await {
+                return Some(file);
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        None
     }
 
     pub(super) async fn blame_empty(&self, asked: &BlameEmpty) -> Result<(), Refusal> {

@@ -183,6 +183,8 @@ requests! {{
     ExpectBricks: ExpectBricks { paths: Vec<String>, } -> ();
     /// Name a file of this brick of which the bricks with these ids all lack something.
     FindUnhealed: FindUnhealed { path: String, ids: Vec<String>, } -> Option<String>;
+    /// Name a file that a client has open on this brick, or opens soon.
+    FindOpenFile: FindOpenFile { volume: String, path: String, } -> Option<String>;
     /// Make the other copies remember, through a mount of `volfile`, that the bricks with these ids lack
     /// everything.
     BlameEmpty: BlameEmpty {

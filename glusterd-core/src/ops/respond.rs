@@ -3,7 +3,7 @@
 
 use super::node::LocalNode;
 use super::request::{
-    CheckKeys, ClearSharedStorage, GetMachine, GetRoots, NodeRequest, Request, TellTime,
+    CheckKeys, ClearSharedStorage, GetMachine, GetRoots, NodeRequest, ProbeSync, Request, TellTime,
 };
 use super::response::{NodeResponse, ResponseBody};
 use crate::model::{NodeId, Refusal};
@@ -32,6 +32,10 @@ impl LocalNode {
         let response = tokio::time::timeout_at(until, self.respond(request, until));
         let late = |_| NodeResponse::Silent("This node did not answer in time".into());
         response.await.unwrap_or_else(late)
+    }
+
+    async fn probe_sync(&self, asked: &ProbeSync) -> Option<String> {
+        self.supervisor.why_not_rsync(&asked.user, &asked.host, asked.port).await
     }
 
     async fn respond(&self, request: &NodeRequest, until: Instant) -> NodeResponse {
@@ -66,6 +70,7 @@ impl LocalNode {
             NodeRequest::MarkEmpty(r) => response(r, self.mark_empty(&r.paths).await),
             NodeRequest::ExpectBricks(r) => done(async { self.expect_bricks(&r.paths) }).await,
             NodeRequest::FindUnhealed(r) => response(r, self.find_unhealed(r).await),
+            NodeRequest::FindOpenFile(r) => response(r, Ok(self.find_open_file(r).await)),
             NodeRequest::BlameEmpty(r) => response(r, self.blame_empty(r).await),
             // What the installed release's own programs do, and files for them.
             NodeRequest::Execute(r) => response(r, self.run_program(r).await),
@@ -96,9 +101,7 @@ impl LocalNode {
             NodeRequest::Workers(r) => response(r, self.workers(&r.volume).await),
             NodeRequest::VerifySecondary(r) => response(r, self.verify_secondary(r).await),
             NodeRequest::FindRemoteVolume(r) => response(r, self.find_remote_volume(r).await),
-            NodeRequest::ProbeSync(r) => {
-                response(r, Ok(self.supervisor.why_not_rsync(&r.user, &r.host, r.port).await))
-            }
+            NodeRequest::ProbeSync(r) => response(r, Ok(self.probe_sync(r).await)),
             NodeRequest::CheckSetting(r) => response(r, self.check_setting(r).await),
             NodeRequest::ResetSyncTime(r) => response(r, self.reset_sync_time(r).await),
             NodeRequest::CheckKeys => response(&CheckKeys, self.check_keys().await),

@@ -12,6 +12,7 @@ use super::dispatch::Table;
 use super::keepalive::Keepalive;
 use super::origin::{Origin, OriginOf, OtherEnd, by_loopback};
 use super::registry::{ConnectionPeer, Connections};
+use crate::host::listen_tcp;
 use async_trait::async_trait;
 use rustix::net::sockopt;
 use std::fs;
@@ -23,9 +24,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{
-    TcpListener, TcpSocket, TcpStream, UnixListener, UnixSocket, UnixStream, lookup_host,
-};
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixSocket, UnixStream, lookup_host};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -154,10 +153,10 @@ impl Listener {
         let place =
             format!("{}:{}", endpoint.bind_address.as_deref().unwrap_or("*"), endpoint.port);
         let address = resolve(&endpoint).await.map_err(|source| failed(place.clone(), source))?;
-        let bound = match bind_tcp(address) {
+        let bound = match listen_tcp(address) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
                 sleep(BUSY_RETRY).await;
-                bind_tcp(address)
+                listen_tcp(address)
             }
             other => other,
         };
@@ -347,16 +346,6 @@ async fn resolve(endpoint: &TcpEndpoint) -> io::Result<SocketAddr> {
     let mut found = lookup_host((name.as_str(), *port)).await?;
     let fits = |address: &SocketAddr| address.is_ipv6() == (*family == Family::Inet6);
     found.find(fits).ok_or_else(|| io::ErrorKind::AddrNotAvailable.into())
-}
-
-fn bind_tcp(address: SocketAddr) -> io::Result<TcpListener> {
-    let socket = match address {
-        SocketAddr::V4(_) => TcpSocket::new_v4()?,
-        SocketAddr::V6(_) => TcpSocket::new_v6()?,
-    };
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)
 }
 
 fn tune(stream: &TcpStream, keepalive: Keepalive) -> io::Result<()> {

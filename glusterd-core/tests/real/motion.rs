@@ -171,6 +171,38 @@ fn one_brick_becomes_three_copies_under_a_mount_that_makes_folders() {
     assert_eq!(field.client.read("/run/errors"), "");
 }
 
+/// With stock's daemon the command succeeds, and the writer ends with `Bad file descriptor`.
+#[test]
+fn files_that_are_open_survive_the_way_from_one_brick_to_three_copies() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node2:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let writing = "exec 3>> /mnt/m/log; until [ -e /run/stop ]; do echo line >&3; sleep 0.05; done 2> /run/errors";
+    let mut writing = field.client.spawn(writing);
+    let is_written = |node: usize| {
+        field.until("the file grows on the brick", MOVED, |field| {
+            let _not_up_yet = field.gluster(1, "volume heal v");
+            let sizes = [0, 1].map(|_| field.node(node).sh("sleep 0.5; wc -l < /srv/b/v/log").out);
+            !sizes[0].is_empty() && sizes[0] != sizes[1]
+        });
+    };
+    is_written(2);
+    let add = "volume add-brick v replica 3 node{1,3}:/srv/b/v force";
+    let refused = field.gluster(1, add);
+    assert!(refused.exit != 0 && refused.err.contains("open, such as /log."), "{refused:?}");
+
+    field.must(1, "volume set v cluster.quorum-type none");
+    field.must(1, add);
+    is_written(1);
+    is_written(3);
+    field.must(1, "volume reset v cluster.quorum-type");
+    is_written(3);
+    field.client.sh("touch /run/stop");
+    writing.wait().unwrap();
+    assert_eq!(field.client.read("/run/errors"), "");
+}
+
 /// Stock's daemon takes the brick out, and clients read what the others have.
 #[test]
 fn a_copy_that_the_others_cannot_stand_in_for_stays() {

@@ -282,6 +282,56 @@ fn a_machine_that_shuts_down_keeps_no_client_waiting() {
     assert!(longest < Duration::from_secs(10), "{longest:?}");
 }
 
+/// Prints the addresses at which `nobody` can listen, however he shares them.
+const LISTEN_AS_NOBODY: &str = r#"
+setpriv --reuid 65534 --regid 65534 --clear-groups /usr/bin/python3 - <<'E'
+from socket import *
+for port in 24007, 24010:
+    for family, host in (AF_INET, "0.0.0.0"), (AF_INET, "127.0.0.1"), (AF_INET6, "::"):
+        for options in [], [SO_REUSEADDR], [SO_REUSEPORT], [SO_REUSEADDR, SO_REUSEPORT]:
+            with socket(family) as listener:
+                for option in options:
+                    listener.setsockopt(SOL_SOCKET, option, 1)
+                try:
+                    listener.bind((host, port))
+                    listener.listen()
+                    print(host, port, options)
+                except OSError:
+                    pass
+E"#;
+
+/// Bricks would ask him for their volfiles, and load the library that he names.
+#[test]
+fn no_user_gets_the_ports_while_the_daemon_is_down() {
+    build_package();
+    let mut field = Field::booted(1);
+    field.must(1, "volume create gv0 node1:/srv/b/gv0 force");
+    field.must(1, "volume start gv0");
+    let stays_reserved = |node: &Sandbox, ending: &str| {
+        must(node, ending);
+        assert_eq!(must(node, LISTEN_AS_NOBODY).out, "", "{ending}");
+        // Clients that are refused go on to their next server; those that wait would not.
+        let called = node.sh("echo > /dev/tcp/127.0.0.1/24007");
+        assert!(called.err.contains("Connection refused"), "{called:?}");
+        must(node, "systemctl start glusterd && gluster --remote-host=127.0.0.1 volume list");
+        must(node, "echo > /dev/tcp/127.0.0.1/24010");
+        assert_eq!(must(node, LISTEN_AS_NOBODY).out, "", "after {ending}");
+    };
+    let install = Documents::read().commands("apt install");
+    must(field.node(1), &install);
+    stays_reserved(field.node(1), "systemctl stop glusterd");
+    stays_reserved(field.node(1), "kill -KILL $(cat /run/glusterd.pid); sleep 0.5");
+    must(field.node(1), &install.replace("apt install", "apt reinstall"));
+    stays_reserved(field.node(1), "systemctl stop glusterd; systemctl daemon-reexec");
+    field.reboot(1);
+    stays_reserved(field.node(1), "systemctl stop glusterd");
+
+    let node = field.node(1);
+    must(node, "apt remove glusterd");
+    must(node, "gluster --remote-host=127.0.0.1 volume list && systemctl stop glusterd");
+    assert!(must(node, LISTEN_AS_NOBODY).out.contains("0.0.0.0 24007"), "stock's daemon has none");
+}
+
 /// As systemd does without room in `/run`; found before the real one.
 const NO_RELOAD: &str = r#"
 cat > /usr/sbin/systemctl <<'E'

@@ -1,0 +1,47 @@
+//! The files of a volume that a brick has open for clients. Looking changes nothing.
+//!
+//! Facts: a brick opens a file that it creates by its path, and any other as `.glusterfs/ab/cd/GFID`; its own files
+//! lie less deep in `.glusterfs`, or in folders with longer names (xlators/storage/posix, v10.3).
+
+use std::fs;
+use std::path::Path;
+
+/// One of them, by its path in the brick or as `<gfid:GFID>`; `None` too if the process has gone.
+pub(super) fn open_file(pid: i32, brick: &str) -> Option<String> {
+    let brick = fs::canonicalize(brick).ok()?;
+    fs::read_dir(format!("/proc/{pid}/fd")).ok()?.flatten().find_map(|entry| {
+        let name = name_in_volume(fs::read_link(entry.path()).ok()?.strip_prefix(&brick).ok()?)?;
+        fs::metadata(entry.path()).ok()?.is_file().then_some(name)
+    })
+}
+
+fn name_in_volume(in_brick: &Path) -> Option<String> {
+    let path = in_brick.to_string_lossy();
+    match path.split('/').collect::<Vec<_>>()[..] {
+        [".glusterfs", first, _, gfid] if first.len() == 2 => Some(format!("<gfid:{gfid}>")),
+        [".glusterfs", ..] => None,
+        _ => Some(format!("/{}", path.escape_debug())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(opened: &str, want: Option<&str>) {
+        let brick = tempfile::tempdir().unwrap();
+        let path = brick.path().join(opened);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        let _open = [fs::File::create(&path), fs::File::open(path.parent().unwrap())];
+        let found = open_file(std::process::id().cast_signed(), brick.path().to_str().unwrap());
+        assert_eq!(found.as_deref(), want, "{opened}");
+    }
+
+    #[test]
+    fn files_of_clients_count_and_the_bricks_own_do_not() {
+        check("images/vm\n1", Some("/images/vm\\n1"));
+        check(".glusterfs/ab/cd/abcd-1", Some("<gfid:abcd-1>"));
+        check(".glusterfs/health_check", None);
+        check(".glusterfs/changelogs/htime/HTIME.1", None);
+    }
+}
