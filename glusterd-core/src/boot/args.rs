@@ -58,8 +58,8 @@ pub enum Invocation {
     Print(String),
     /// Do this and exit.
     Once(CommandOnce),
-    /// Give systemd the reservations of the ports, and exit.
-    ReservePorts,
+    /// Give systemd the reservations of the ports that a daemon with these arguments has, and exit.
+    ReservePorts(Box<Args>),
 }
 
 /// A command of the program itself, if the line begins with one.
@@ -87,8 +87,12 @@ pub fn parse(words: &[OsString], release: Release) -> Result<Invocation, UsageEr
     if words.get(1).is_some_and(|word| word == pages::WORD) {
         return pages::print(&words[2..]).map(Invocation::Print);
     }
-    if matches!(words, [_, word] if word == "reserve-ports") {
-        return Ok(Invocation::ReservePorts);
+    if words.get(1).is_some_and(|word| word == "reserve-ports") {
+        // Options that cannot be read keep the daemon down, which is when the reservation counts most.
+        return Ok(Invocation::ReservePorts(match parse(&words[1..], release) {
+            Ok(Invocation::Run(args)) => args,
+            _ => Box::default(),
+        }));
     }
     let mut command = command();
     let matches = command.try_get_matches_from_mut(words).map_err(|error| usage_error(&error))?;

@@ -90,9 +90,9 @@ fn prepare(words: &[OsString]) -> Result<Prepared, UsageError> {
             }
             return Ok(Prepared::Once(Box::new(settings), command));
         }
-        Invocation::ReservePorts => {
+        Invocation::ReservePorts(args) => {
             // Settings that cannot be read keep the daemon down, which is when the reservation counts most.
-            let settings = load(&Args::default()).unwrap_or_default();
+            let settings = load(&args).unwrap_or_default();
             return reserve::reserve_ports(&settings)
                 .map(|()| Prepared::Done(0))
                 .map_err(failure(1));

@@ -45,7 +45,7 @@ pub use fs::BrickFs;
 pub use fs_detail::FsDetail;
 pub use hooks::{EVENTS as HOOK_EVENTS, GSYNC_CREATE, HookQueue, HookRun, NODE_ARGUMENT, Phase};
 pub use mount_broker::MountBroker;
-pub use port_reservation::{listen_tcp, reserve_port};
+pub use port_reservation::{foreign_listeners, listen_tcp, reserve_port};
 pub use process::{Command, Exit, Process, ProcessRef, Signal};
 pub use real::RealHost;
 pub use release::{

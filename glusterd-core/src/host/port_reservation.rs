@@ -9,6 +9,7 @@
 use super::tcp_table::tcp_sockets;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketType, bind, socket, sockopt};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::OwnedFd;
@@ -16,25 +17,46 @@ use tokio::net::{TcpListener, TcpSocket};
 
 const BACKLOG: u32 = 1024;
 
-/// Reserves `port` on all addresses of both families, for as long as some process keeps the socket.
-///
-/// # Errors
-/// Somebody has the port.
-pub fn reserve_port(port: u16) -> io::Result<OwnedFd> {
-    let stream = |family| socket(family, SocketType::STREAM, None);
-    let (reservation, any): (OwnedFd, SocketAddr) = match stream(AddressFamily::INET6) {
-        Ok(both) => {
-            sockopt::set_ipv6_v6only(&both, false)?;
-            (both, (Ipv6Addr::UNSPECIFIED, port).into())
+/// What could be had of a port.
+#[derive(Debug, Default)]
+pub struct PortReservation {
+    /// They count for as long as some process keeps them.
+    pub sockets: Vec<OwnedFd>,
+    /// Why the addresses of a family are not among them.
+    pub missing: Option<io::Error>,
+}
+
+/// Reserves `port` on all addresses. Each family has its own socket: whoever has an address of one must not keep the
+/// other from being reserved.
+pub fn reserve_port(port: u16) -> PortReservation {
+    let mut reservation = PortReservation::default();
+    for any in any_addresses(port) {
+        match reserve(any) {
+            Ok(socket) => reservation.sockets.push(socket),
+            // The kernel lacks the family, for all users.
+            Err(Errno::AFNOSUPPORT) => {}
+            Err(error) => reservation.missing = Some(naming_user(error.into(), any)),
         }
-        Err(_) => (stream(AddressFamily::INET)?, (Ipv4Addr::UNSPECIFIED, port).into()),
-    };
+    }
+    reservation
+}
+
+fn any_addresses(port: u16) -> [SocketAddr; 2] {
+    [(Ipv4Addr::UNSPECIFIED, port).into(), (Ipv6Addr::UNSPECIFIED, port).into()]
+}
+
+fn reserve(any: SocketAddr) -> Result<OwnedFd, Errno> {
+    let family = if any.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
+    let reservation = socket(family, SocketType::STREAM, None)?;
+    if any.is_ipv6() {
+        sockopt::set_ipv6_v6only(&reservation, true)?;
+    }
     sockopt::set_socket_reuseport(&reservation, true)?;
     match bind(&reservation, &any) {
         // Connections of a daemon that has ended keep the port for a minute. The option must not stay: it lets others in.
         Err(Errno::ADDRINUSE) => {
             sockopt::set_socket_reuseaddr(&reservation, true)?;
-            bind(&reservation, &any).map_err(|error| naming_user(error.into(), any))?;
+            bind(&reservation, &any)?;
             sockopt::set_socket_reuseaddr(&reservation, false)?;
         }
         bound => bound?,
@@ -42,7 +64,7 @@ pub fn reserve_port(port: u16) -> io::Result<OwnedFd> {
     Ok(reservation)
 }
 
-/// Listens at `address`, also if its port is reserved, and never beside another listener.
+/// Listens at `address`, also if its port is reserved, and not beside another listener.
 ///
 /// # Errors
 /// Those of bind(2); of a port that somebody listens at, with that user's number.
@@ -55,23 +77,44 @@ pub fn listen_tcp(address: SocketAddr) -> io::Result<TcpListener> {
         socket.listen(BACKLOG)
     };
     match listen(false) {
-        Err(error) if error.kind() == io::ErrorKind::AddrInUse => match listening_user(address) {
-            Ok(None) => listen(true),
-            Ok(Some(_)) | Err(_) => Err(naming_user(error, address)),
-        },
-        other => other,
+        Ok(listener) => {
+            // The port can then be reserved while the daemon runs.
+            sockopt::set_socket_reuseport(&listener, true)?;
+            Ok(listener)
+        }
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
+            if listeners_at(address).is_ok_and(|others| others.is_empty()) {
+                let listener = listen(true)?;
+                // Another daemon may have looked at the same moment.
+                if listeners_at(address)?.len() < 2 {
+                    return Ok(listener);
+                }
+            }
+            Err(naming_user(error, address))
+        }
+        Err(error) => Err(error),
     }
 }
 
-/// The uid of a listener that has `address`, or all addresses of its port.
-fn listening_user(address: SocketAddr) -> io::Result<Option<u32>> {
+/// Where users other than root and this process's own listen at `port`, each with its uid.
+pub fn foreign_listeners(port: u16) -> Vec<(SocketAddr, u32)> {
+    let own = [0, rustix::process::geteuid().as_raw()];
+    let all = listeners_at((Ipv6Addr::UNSPECIFIED, port).into()).unwrap_or_default();
+    all.into_iter().filter(|(_, uid)| !own.contains(uid)).collect()
+}
+
+/// The listeners that have `address`, or all addresses of its port, each with its uid.
+fn listeners_at(address: SocketAddr) -> io::Result<Vec<(SocketAddr, u32)>> {
     let (ip, port) = (address.ip().to_canonical(), address.port());
     let overlaps = |other: SocketAddr| {
         let is_any = ip.is_unspecified() || other.ip().is_unspecified();
         other.port() == port && (other.ip() == ip || is_any && !are_apart(address, other))
     };
-    let mut listeners = tcp_sockets()?.into_iter().filter(|socket| socket.is_listening);
-    Ok(listeners.find(|socket| overlaps(socket.local)).map(|socket| socket.uid))
+    let listeners = tcp_sockets()?.into_iter().filter(|socket| socket.is_listening);
+    let found = listeners.filter(|socket| overlaps(socket.local));
+    // The kernel may list a socket twice while others come and go.
+    let once: BTreeMap<_, _> = found.map(|it| (it.inode, (it.local, it.uid))).collect();
+    Ok(once.into_values().collect())
 }
 
 /// Whether two addresses are of different families; all addresses of IPv6 include those of IPv4.
@@ -81,13 +124,11 @@ fn are_apart(one: SocketAddr, other: SocketAddr) -> bool {
 }
 
 fn naming_user(error: io::Error, address: SocketAddr) -> io::Error {
-    match listening_user(address) {
-        Ok(Some(uid)) => {
-            let look = format!("'ss -ltnp sport = :{}' names it", address.port());
-            io::Error::new(error.kind(), format!("{error}, by a process of user {uid}: {look}"))
-        }
-        Ok(None) | Err(_) => error,
-    }
+    let listeners = listeners_at(address).unwrap_or_default();
+    // Root's own may be this daemon, at the addresses of the other family.
+    let Some(uid) = listeners.into_iter().map(|(_, uid)| uid).max() else { return error };
+    let look = format!("'ss -ltnp sport = :{}' names it", address.port());
+    io::Error::new(error.kind(), format!("{error}, by a process of user {uid}: {look}"))
 }
 
 #[cfg(test)]
@@ -96,7 +137,7 @@ mod tests {
     use std::net::TcpStream;
 
     fn reserved() -> (OwnedFd, SocketAddr) {
-        let reservation = reserve_port(0).unwrap();
+        let reservation = reserve(any_addresses(0)[0]).unwrap();
         let any = SocketAddr::try_from(rustix::net::getsockname(&reservation).unwrap()).unwrap();
         (reservation, (Ipv4Addr::LOCALHOST, any.port()).into())
     }
@@ -123,6 +164,33 @@ mod tests {
         }
         listen_tcp(([127, 0, 0, 2], address.port()).into()).unwrap();
         drop(first);
+    }
+
+    #[test]
+    fn of_daemons_that_start_together_one_listens_at_most() {
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        for _ in 0..20 {
+            let ((_reservation, address), begin) = (reserved(), std::sync::Barrier::new(2));
+            let start = || {
+                let _entered = runtime.enter();
+                begin.wait();
+                listen_tcp(address)
+            };
+            let both = std::thread::scope(|scope| {
+                [scope.spawn(start), scope.spawn(start)].map(|thread| thread.join().unwrap())
+            });
+            assert!(both.iter().any(Result::is_err));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_port_is_reserved_beside_a_daemon_that_runs() {
+        let listener = listen_tcp(any_addresses(0)[0]).unwrap();
+        let address = listener.local_addr().unwrap();
+        let _connection = (TcpStream::connect(address).unwrap(), listener.accept().await.unwrap());
+        let _reservation = reserve(address).unwrap();
+        drop(listener);
+        assert_eq!(TcpListener::bind(address).await.unwrap_err().kind(), io::ErrorKind::AddrInUse);
     }
 
     #[test]

@@ -332,6 +332,56 @@ fn no_user_gets_the_ports_while_the_daemon_is_down() {
     assert!(must(node, LISTEN_AS_NOBODY).out.contains("0.0.0.0 24007"), "stock's daemon has none");
 }
 
+/// Returns once he listens at port 24007 of `host`.
+fn take_address(node: &Sandbox, host: &str) {
+    let program = format!(
+        "import socket, time; it = socket.create_server(('{host}', 24007), family=socket.AF_INET6); time.sleep(3600)"
+    );
+    must(
+        node,
+        &format!("systemd-run --unit intruder --uid nobody /usr/bin/python3 -c \"{program}\""),
+    );
+    node.until("he listens", SETTLE, |node| node.sh("ss -ltne | grep uid:65534").exit == 0);
+}
+
+/// Stock's daemon leaves the addresses of IPv6 free.
+#[test]
+fn a_user_with_one_address_of_the_port_gets_no_other() {
+    build_package();
+    let field = Field::booted(1);
+    let node = field.node(1);
+    take_address(node, "::1");
+    let installed = must(node, &Documents::read().commands("apt install"));
+    let said = format!("{}{}", installed.out, installed.err);
+    assert!(said.contains("user 65534 listens at [::1]:24007"), "{said}");
+    must(node, "systemctl stop glusterd");
+    assert_eq!(must(node, LISTEN_AS_NOBODY).out, "");
+    let status = |node: &Sandbox| must(node, "systemctl show -P StatusText glusterd-ports").out;
+    assert!(status(node).contains("by a process of user 65534"), "{}", status(node));
+
+    must(node, "systemctl start glusterd && systemctl stop intruder");
+    node.until("all is reserved", SETTLE, |node| status(node) == "port 24007 is reserved\n");
+    must(node, "systemctl stop glusterd");
+    assert_eq!(must(node, &LISTEN_AS_NOBODY.replace("\"::\"", "\"::1\"")).out, "");
+}
+
+/// Bricks that run go on calling the former port.
+#[test]
+fn a_new_port_is_reserved_beside_the_former_one() {
+    build_package();
+    let field = Field::booted(1);
+    let node = field.node(1);
+    must(node, &Documents::read().commands("apt install"));
+    let option = "--xlator-option management.transport.socket.listen-port=24107";
+    must(node, &format!("echo 'GLUSTERD_OPTIONS=\"{option}\"' > /etc/default/glusterd"));
+    must(node, "systemctl restart glusterd && echo > /dev/tcp/127.0.0.1/24107");
+    must(node, "systemctl restart glusterd-ports && systemctl restart glusterd-ports");
+    must(node, "systemctl stop glusterd");
+    assert_eq!(must(node, &LISTEN_AS_NOBODY.replace("24007,", "24007, 24107,")).out, "");
+    let stored = must(node, "systemctl show -P NFileDescriptorStore glusterd-ports");
+    assert_eq!(stored.out, "6\n", "two for each port");
+}
+
 /// As systemd does without room in `/run`; found before the real one.
 const NO_RELOAD: &str = r#"
 cat > /usr/sbin/systemctl <<'E'

@@ -13,7 +13,7 @@ use super::security;
 use super::status::service_status;
 use crate::boot::Settings;
 use crate::health::{DisconnectedMount, stay_disconnected};
-use crate::host::ClientMount;
+use crate::host::{ClientMount, foreign_listeners};
 use crate::membership::{PeerPort, RemoteDaemon, ServiceStatus, noted_node, noted_service};
 use crate::mirror::Loaded;
 use crate::model::{NodeId, Peer, daemon_port};
@@ -53,6 +53,7 @@ pub async fn check(settings: &Settings, open: OpenUrl) -> anyhow::Result<Command
         .collect();
     findings.extend(of_service(settings, open).await);
     findings.extend(security::findings(settings));
+    findings.extend(of_port(settings.listen_port));
     findings.extend(node.findings());
     findings.extend(of_mounts(&client, &loaded.view).await);
     let mut notes = node.notes();
@@ -70,6 +71,15 @@ pub async fn check(settings: &Settings, open: OpenUrl) -> anyhow::Result<Command
 fn changed_by_others(loaded: &Loaded) -> Vec<String> {
     let changed = loaded.changes.volumes.iter().filter(|_| loaded.has_note);
     changed.map(|volume| volume.what.to_string()).collect()
+}
+
+fn of_port(port: u16) -> impl Iterator<Item = String> {
+    foreign_listeners(port).into_iter().map(move |(address, uid)| {
+        format!(
+            "user {uid} listens at {address}, and can give volfiles to mounts and bricks that call there. End that \
+             process: 'ss -ltnp sport = :{port}' names it"
+        )
+    })
 }
 
 /// Mounts on this node that have lost their daemon, or will when stock's ends here.
