@@ -117,7 +117,7 @@ impl AddBrick {
             };
             after.bricks.insert(at.min(after.bricks.len()), brick);
         }
-        after.layout = layout;
+        after.set_layout(layout);
         if volume.layout.kind != Kind::Replicate && layout.kind == Kind::Replicate {
             set_client_threads(&mut after, false, op_version);
         }

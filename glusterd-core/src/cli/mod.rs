@@ -49,6 +49,7 @@ mod stop;
 mod sync;
 mod system;
 mod table;
+mod thin_arbiter;
 #[cfg(test)]
 mod transcripts;
 mod trend;

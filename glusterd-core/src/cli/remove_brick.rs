@@ -10,6 +10,7 @@ use super::last_copy::refuse_last_copies;
 use super::motion::{new_task, refuse_unfit_clients};
 use super::remove_layout::{Leaving, layout_after, leaving};
 use super::replication::refuse_while_replicating;
+use super::thin_arbiter::refuse_lost_votes;
 use crate::model::{DefragStatus, Kind, Progress, Refusal, Task, TaskKind, Volume};
 use crate::ops::{Access, CommandHooks, Commit, GetStatus, NodeError, Operation, PlanContext};
 use crate::options::set_client_threads;
@@ -176,7 +177,7 @@ impl RemoveBrick {
             at += 1;
             !leaving.positions.contains(&(at - 1))
         });
-        after.layout = layout_after(volume, leaving.replica);
+        after.set_layout(layout_after(volume, leaving.replica));
         let is_leaving = |spec: &String| {
             after.bricks.iter().any(|b| b.decommissioned && b.spec().to_string() == *spec)
         };
@@ -255,10 +256,12 @@ impl Operation for RemoveBrick {
             RemovalAction::Commit => {
                 refuse_while_replicating(volume)?;
                 self.check_commit(cx.view, volume, &leaving)?;
+                refuse_lost_votes(cx, volume, &leaving.positions).await?;
                 self.remove(volume, &leaving)
             }
             RemovalAction::Force => {
                 refuse_last_copies(cx, volume, &leaving.positions).await?;
+                refuse_lost_votes(cx, volume, &leaving.positions).await?;
                 self.remove(volume, &leaving)
             }
         };

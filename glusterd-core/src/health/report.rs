@@ -100,6 +100,11 @@ pub enum Symptom {
         volume: String,
         why: String,
     },
+    /// Nobody listens at the volume's thin arbiter, which is at `address` (`HOST:PORT`).
+    ThinArbiterAway {
+        volume: String,
+        address: String,
+    },
     /// Of a later build.
     #[serde(other)]
     Other,
@@ -128,6 +133,8 @@ pub fn report(own: OwnState<'_>) -> NodeReport {
     symptoms
         .extend(own.kept.iter().cloned().map(|(volume, why)| Symptom::VolumeKept { volume, why }));
     symptoms.extend(own.sample.disconnected_mounts.iter().cloned().map(Symptom::MountDisconnected));
+    let away = own.sample.thin_arbiters_away.iter().cloned();
+    symptoms.extend(away.map(|(volume, address)| Symptom::ThinArbiterAway { volume, address }));
     for key in &own.sample.silent {
         let named = named(own.view, key);
         symptoms.extend(named.map(|(volume, brick)| Symptom::BrickSilent { volume, brick }));

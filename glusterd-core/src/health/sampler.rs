@@ -7,7 +7,7 @@ use super::mounts::{DisconnectedMount, MountWatch, disconnected};
 use super::stalls::{BrickCheck, StallWatch};
 use super::trend::Trends;
 use crate::host::{BrickUsage, Host, ProcessUsage};
-use crate::model::{Counts, ReplicationState, VolumeName};
+use crate::model::{Counts, ReplicationState, VolumeName, daemon_port};
 use crate::store::{Store, View};
 use crate::supervise::{BrickKey, BrickWorker, Running, Supervisor, daemons_of, task_of};
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,6 +53,8 @@ pub struct NodeSample {
     /// By the number of the process.
     pub processes: BTreeMap<i32, ProcessUsage>,
     pub disconnected_mounts: Vec<DisconnectedMount>,
+    /// Started volumes with bricks here whose thin arbiter takes no connection, each with its `HOST:PORT`.
+    pub thin_arbiters_away: Vec<(String, String)>,
     /// Certificates that are in use, and for how many days they are valid yet.
     pub certificates: Vec<(String, i64)>,
     /// Why nothing can be written in the working directory, as the end of a sentence about its disk.
@@ -146,6 +148,7 @@ impl Sampler {
                 workers,
                 processes,
                 disconnected_mounts,
+                thin_arbiters_away: self.thin_arbiters_away(&view).await,
                 certificates,
                 workdir_trouble,
             };
@@ -265,6 +268,25 @@ impl Sampler {
             );
         }
         found
+    }
+
+    async fn thin_arbiters_away(&self, view: &View) -> Vec<(String, String)> {
+        let mut served: BTreeMap<(&str, u16), Vec<&VolumeName>> = BTreeMap::new();
+        for volume in view.started().filter(|it| it.local_bricks(view.me).next().is_some()) {
+            let Some(arbiter) = &volume.thin_arbiter else { continue };
+            let port = volume.options.value("client.ta-brick-port").and_then(|it| it.parse().ok());
+            let place = (arbiter.host.as_str(), port.unwrap_or_else(daemon_port));
+            served.entry(place).or_default().push(&volume.name);
+        }
+        let mut away = Vec::new();
+        for ((host, port), volumes) in served {
+            if self.host.contact(host, port).await.address().is_none() {
+                away.extend(
+                    volumes.iter().map(|name| (name.to_string(), format!("{host}:{port}"))),
+                );
+            }
+        }
+        away
     }
 
     async fn certificates(&self) -> Vec<(String, i64)> {

@@ -46,6 +46,7 @@ pub(super) fn of_symptom(node: &str, symptom: &Symptom) -> Option<Finding> {
             let (about, remedy) = (format!("{volume} on {node}"), format!("On {node}: {why}"));
             of_volume(volume, finding("volume-kept", Severity::Error, &about, reason, remedy))
         }
+        Symptom::ThinArbiterAway { volume, address } => thin_arbiter_away(node, volume, address),
         Symptom::Other => return None,
     })
 }
@@ -82,6 +83,19 @@ fn brick_stalled(node: &str, volume: &str, brick: &str) -> Finding {
          PID' continues a process that was stopped. If it is neither, look at the disk ('dmesg')"
     );
     of_volume(volume, finding("brick-stalled", Severity::Error, brick, reason, remedy))
+}
+
+fn thin_arbiter_away(node: &str, volume: &str, address: &str) -> Finding {
+    let reason = format!(
+        "{node} does not reach the thin arbiter of {volume} at {address}: clients that do not reach it either fail \
+         when one brick is down"
+    );
+    let remedy = format!(
+        "Start it on that machine ('systemctl start gluster-ta-volume') and open its port. If it has another one: \
+         gluster volume set {volume} client.ta-brick-port PORT"
+    );
+    let about = format!("{volume} on {node}");
+    of_volume(volume, finding("thin-arbiter-away", Severity::Warning, &about, reason, remedy))
 }
 
 fn service_down(node: &str, service: &str, volume: Option<&str>) -> Finding {

@@ -1,7 +1,7 @@
-//! The files of a volume that a brick has open for clients. Looking changes nothing.
+//! The files and folders of a volume that a brick has open for clients. Looking changes nothing.
 //!
 //! Facts: a brick opens a file that it creates by its path, and any other as `.glusterfs/ab/cd/GFID`; its own files
-//! lie less deep in `.glusterfs`, or in folders with longer names (xlators/storage/posix, v10.3).
+//! lie less deep in `.glusterfs`, or in folders with longer names, and it keeps its root open once (xlators/storage/posix, v10.3).
 
 use std::fs;
 use std::path::Path;
@@ -9,9 +9,10 @@ use std::path::Path;
 /// One of them, by its path in the brick or as `<gfid:GFID>`; `None` too if the process has gone.
 pub(super) fn open_file(pid: i32, brick: &str) -> Option<String> {
     let brick = fs::canonicalize(brick).ok()?;
+    let mut has_own_root = false;
     fs::read_dir(format!("/proc/{pid}/fd")).ok()?.flatten().find_map(|entry| {
         let name = name_in_volume(fs::read_link(entry.path()).ok()?.strip_prefix(&brick).ok()?)?;
-        fs::metadata(entry.path()).ok()?.is_file().then_some(name)
+        (name != "/" || std::mem::replace(&mut has_own_root, true)).then_some(name)
     })
 }
 
@@ -32,7 +33,7 @@ mod tests {
         let brick = tempfile::tempdir().unwrap();
         let path = brick.path().join(opened);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
-        let _open = [fs::File::create(&path), fs::File::open(path.parent().unwrap())];
+        let _open = [fs::File::create(&path), fs::File::open(brick.path())];
         let found = open_file(std::process::id().cast_signed(), brick.path().to_str().unwrap());
         assert_eq!(found.as_deref(), want, "{opened}");
     }
@@ -43,5 +44,17 @@ mod tests {
         check(".glusterfs/ab/cd/abcd-1", Some("<gfid:abcd-1>"));
         check(".glusterfs/health_check", None);
         check(".glusterfs/changelogs/htime/HTIME.1", None);
+    }
+
+    #[test]
+    fn folders_of_clients_count_and_the_bricks_own_do_not() {
+        for (opened, want) in [("d", Some("/d")), ("", Some("/")), (".glusterfs/ab", None)] {
+            let brick = tempfile::tempdir().unwrap();
+            let path = brick.path().join(opened);
+            fs::create_dir_all(&path).unwrap();
+            let _open = [fs::File::open(&path), fs::File::open(brick.path())];
+            let found = open_file(std::process::id().cast_signed(), brick.path().to_str().unwrap());
+            assert_eq!(found.as_deref(), want, "{opened}");
+        }
     }
 }

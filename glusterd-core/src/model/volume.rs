@@ -182,6 +182,15 @@ impl Volume {
         self.bricks.iter().enumerate().filter(move |(_, brick)| brick.node == node)
     }
 
+    /// A thin arbiter decides between two copies. With any other number clients would take a brick for it, or it for a
+    /// brick, so the volume goes on without it.
+    pub fn set_layout(&mut self, layout: Layout) {
+        self.layout = layout;
+        if layout.replica != 2 {
+            (self.layout.thin_arbiter, self.thin_arbiter) = (0, None);
+        }
+    }
+
     /// What a node compares to tell whether it has acted on the last start of a brick.
     pub fn epoch_of(&self, brick: &Brick) -> u64 {
         self.start_epoch + brick.resets

@@ -52,6 +52,7 @@ mod service;
 mod set_back;
 mod snapshots;
 mod stock_between;
+mod thin_arbiter;
 mod tools;
 mod upgrade;
 mod upkeep;

@@ -178,6 +178,15 @@ fn files_that_are_open_survive_the_way_from_one_brick_to_three_copies() {
     field.must(1, "volume create v node2:/srv/b/v force");
     field.must(1, "volume start v");
     field.mount("v");
+    let add = "volume add-brick v replica 3 node{1,3}:/srv/b/v force";
+    let listing = "mkdir /mnt/m/d; exec 3< /mnt/m/d; touch /run/open; until [ -e /run/close ]; do sleep 0.05; done";
+    let mut listing = field.client.spawn(listing);
+    field.until("the folder is open", MOVED, |field| field.client.path("/run/open").exists());
+    let refused = field.gluster(1, add);
+    assert!(refused.exit != 0 && refused.err.contains("open, such as /d."), "{refused:?}");
+    field.client.sh("touch /run/close");
+    listing.wait().unwrap();
+
     let writing = "exec 3>> /mnt/m/log; until [ -e /run/stop ]; do echo line >&3; sleep 0.05; done 2> /run/errors";
     let mut writing = field.client.spawn(writing);
     let is_written = |node: usize| {
@@ -188,7 +197,6 @@ fn files_that_are_open_survive_the_way_from_one_brick_to_three_copies() {
         });
     };
     is_written(2);
-    let add = "volume add-brick v replica 3 node{1,3}:/srv/b/v force";
     let refused = field.gluster(1, add);
     assert!(refused.exit != 0 && refused.err.contains("open, such as /log."), "{refused:?}");
 

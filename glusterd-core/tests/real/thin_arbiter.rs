@@ -1,0 +1,110 @@
+//! Volumes with a thin arbiter, which runs on a machine without a daemon, while their bricks change.
+
+use super::field::{Backend, Field, Plan, SETTLE};
+use super::operators::finds;
+use super::writer::Writer;
+
+const THIN_ARBITER: &str = "mkdir -p /srv/b/ta/.glusterfs/indices && \
+    sed s,/mnt/thin-arbiter,/srv/b/ta,g /etc/glusterfs/thin-arbiter.vol > /run/ta.vol && \
+    glusterfsd --volfile-id ta -f /run/ta.vol -p /run/ta.pid -l /var/log/glusterfs/ta.log --brick-port 24007 \
+    --xlator-option ta-server.transport.socket.listen-port=24007";
+const FILES: &str = "for i in $(seq 20); do";
+
+fn start_thin_arbiter(field: &Field) {
+    let started = field.node(4).sh(THIN_ARBITER);
+    assert_eq!(started.exit, 0, "{started:?}");
+}
+
+/// Three nodes with the mounted volume `v`, in whose folder `d` each file says `old`.
+fn filled(bricks: &str) -> Field {
+    let field = Field::new(Plan::of(Backend::Local, 4));
+    (1..=3).for_each(|node| field.start(node));
+    field.await_other_service();
+    field.must(1, "peer probe node2");
+    field.must(1, "peer probe node3");
+    start_thin_arbiter(&field);
+    field.must(
+        1,
+        &format!("volume create v replica 2 thin-arbiter 1 {bricks} node4:/srv/b/ta force"),
+    );
+    field.must(1, "volume start v");
+    let mounted = field.client.sh("mount -t glusterfs node1:/v /mnt/m && mkdir /mnt/m/d");
+    assert_eq!(mounted.exit, 0, "{mounted:?}");
+    write(&field, "old");
+    field
+}
+
+fn write(field: &Field, text: &str) {
+    let done = field.client.sh(&format!("{FILES} echo {text} > /mnt/m/d/$i || exit; done; sync"));
+    assert_eq!(done.exit, 0, "{done:?}");
+}
+
+fn all_say(field: &Field, text: &str) {
+    let read = field.client.sh(&format!("{FILES} cat /mnt/m/d/$i; done"));
+    assert_eq!(read.out, format!("{text}\n").repeat(20), "{read:?}");
+}
+
+fn heal(field: &Field, bricks: usize) {
+    field.until("all is healed", SETTLE, |field| {
+        let _not_up_yet = field.gluster(1, "volume heal v");
+        field.gluster(1, "volume heal v info").out.matches("Number of entries: 0\n").count()
+            == bricks
+    });
+}
+
+/// With stock's daemon clients take the third brick for the thin arbiter: it stays empty, and the loss of one brick stops the volume.
+#[test]
+fn a_third_copy_takes_the_thin_arbiters_place() {
+    let field = filled("node{1,2}:/srv/b/v");
+    let writer = Writer::begin(&field.client);
+    field.must(1, "volume add-brick v replica 3 node3:/srv/b/v force");
+    assert!(!field.must(1, "volume info v").contains("Thin-arbiter"));
+    heal(&field, 3);
+    assert_eq!(field.node(3).read("/srv/b/v/d/20"), "old\n");
+    field.must(1, "volume reset-brick v node1:/srv/b/v start");
+    all_say(&field, "old");
+    writer.end(&field.client);
+}
+
+/// With stock's daemon clients take the thin arbiter for a brick, and do not find their files.
+#[test]
+fn a_single_copy_has_no_thin_arbiter() {
+    let field = filled("node{1,2}:/srv/b/v");
+    field.node(4).sh("kill -KILL $(cat /run/ta.pid)");
+    finds(field.node(1), &["thin-arbiter-away", "thin-arbiter-away"], 1);
+    start_thin_arbiter(&field);
+    finds(field.node(1), &[], 0);
+
+    field.must(1, "volume remove-brick v replica 1 node2:/srv/b/v force");
+    assert_eq!(field.client.sh("umount /mnt/m && mount -t glusterfs node1:/v /mnt/m").exit, 0);
+    all_say(&field, "old");
+    assert_eq!(field.client.sh("ls /mnt/m").out, "d\n");
+}
+
+/// With stock's daemon the removal succeeds, and clients read `old` when the good copy is down.
+#[test]
+fn a_set_leaves_when_the_sets_behind_it_are_healed() {
+    let field = filled("node{1,2}:/srv/b/a node{2,3}:/srv/b/v");
+    let remove = "volume remove-brick v node{1,2}:/srv/b/a";
+    field.must(1, &format!("{remove} start"));
+    field.until("the files have moved", SETTLE, |field| {
+        field.must(1, &format!("{remove} status")).matches("completed").count() == 2
+    });
+    let is_refused = |why: &str| {
+        for action in ["commit", "force"] {
+            let done = field.gluster(1, &format!("{remove} {action}"));
+            assert!(done.exit != 0 && done.err.contains(why), "{done:?}");
+        }
+    };
+    field.must(1, "volume set v cluster.self-heal-daemon off");
+    field.node(3).sh("kill -KILL $(cat /run/gluster/vols/v/*-v.pid)");
+    write(&field, "new");
+    is_refused("the thin arbiter would not know");
+    field.must(1, "volume start v force");
+    is_refused("has files that are not healed on node3:/srv/b/v");
+
+    field.must(1, "volume set v cluster.self-heal-daemon on");
+    heal(&field, 4);
+    field.must(1, &format!("{remove} commit"));
+    all_say(&field, "new");
+}
