@@ -304,6 +304,7 @@ fn volume() -> Volume {
         restored_from_snap: Default::default(),
         snapshot: None,
         start_epoch: 0,
+        forced_at: None,
         task: None,
         sessions: vec![],
     }

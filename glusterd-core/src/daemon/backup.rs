@@ -7,7 +7,8 @@
 
 use super::reconcile::taken_volume;
 use crate::model::{
-    Brick, Global, HostRename, Peer, SnapshotName, Volume, VolumeName, VolumeSnapshot,
+    Brick, Global, HostRename, MISSED_VERSIONS_MAX, Peer, SnapshotName, Volume, VolumeName,
+    VolumeSnapshot,
 };
 use crate::options::rename_master;
 use crate::store::View;
@@ -18,9 +19,6 @@ use coord_api::Key;
 use std::collections::BTreeSet;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
-
-/// Changes that other nodes may have seen and this one missed while it was away.
-const MISSED_MAX: u32 = 1000;
 
 /// Bricks keep the host names that they have got since the backup: the former ones may lead nowhere by now, and clients
 /// would lose those bricks. Returns the nodes that were renamed as a whole. To be done before versions are changed.
@@ -110,10 +108,24 @@ pub fn count_as_newer<'a>(
         let status = if known.is_started() { known.status } else { saved.status };
         let start_epoch = saved.start_epoch.max(u64::from(known.is_started()));
         let version = newer(saved.version.max(known.version));
-        let volume = Volume { version, status, start_epoch, ..saved };
+        let volume = Volume { version, status, start_epoch, forced_at: None, ..saved };
         records.values.insert(key, encode_volume(&volume, swept).into());
     }
     kept
+}
+
+/// The records are those of a store that was forced to go on. Records of a newer glusterd stay as they are.
+pub fn note_forced_quorum(records: &mut Records) {
+    let pool = records.pool;
+    for (name, value) in &mut records.values {
+        let is_volume = |key: Key| matches!(pool.holds(&key), RecordKind::Volume);
+        if Key::new(&CONFIG, name).is_ok_and(is_volume)
+            && let Ok((mut volume, swept)) = decode_volume(value)
+        {
+            volume.note_forced_quorum();
+            *value = encode_volume(&volume, swept).into();
+        }
+    }
 }
 
 /// Volumes of the same pool that the backup does not have, or has another one in the place of. Returns their names.
@@ -165,7 +177,7 @@ fn keep(records: &mut Records, known: &Volume, saved: Option<&Volume>) {
 }
 
 fn newer(version: u32) -> u32 {
-    version.saturating_add(MISSED_MAX)
+    version.saturating_add(MISSED_VERSIONS_MAX)
 }
 
 /// The same ones in the same order: others have other data.

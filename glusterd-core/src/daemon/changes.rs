@@ -90,6 +90,9 @@ impl Comparison<'_> {
             Verdict::Take if files.zip(there).is_some_and(|(a, b)| has_missed_limits(a, b)) => {
                 Verdict::Undecided
             }
+            Verdict::Keep if !is_same && files.zip(there).is_some_and(went_apart) => {
+                Verdict::Undecided
+            }
             verdict => verdict,
         })
     }
@@ -209,6 +212,11 @@ const DETACHED: &str = "this node's files name none of its peers any more: anoth
                         detached them. Volumes that they do not have stay in any case, and this node is a \
                         member of their pool until it is detached again";
 
+/// Whether the files have changes that were made beyond a forced quorum, though their version is the lower one.
+fn went_apart((files, there): (&Arc<Volume>, &Arc<Volume>)) -> bool {
+    files.id == there.id && files.version < there.version && there.lacks(files.version)
+}
+
 /// What makes the service's state of a volume later than the `files`, so that no node takes them up again.
 pub(super) fn as_service(
     name: &VolumeName,
@@ -220,6 +228,7 @@ pub(super) fn as_service(
     };
     let mut volume = Volume::clone(there);
     volume.version = volume.version.max(files.version) + 1;
+    volume.forced_at = None;
     start_anew(&mut volume);
     Some(Edit::TakeVolume(Box::new(volume), files))
 }

@@ -4,13 +4,18 @@
 //! here it is told what would be lost, and noted who has done it.
 
 use super::address::stopped_store;
+use super::backends::OpenUrl;
+use super::backup::note_forced_quorum;
 use super::machine::machine;
 use super::security;
 use crate::boot::{self, CmdHistory, Settings};
 use crate::host::Host;
-use crate::membership::{CallingEnd, gone_on, in_other_store, noted_node, running_peers};
+use crate::membership::{
+    CallingEnd, gone_on, in_other_store, noted_node, noted_pool, running_peers,
+};
 use crate::mirror::Mirror;
 use crate::store::View;
+use crate::store::transfer::Records;
 use anyhow::{Context, bail, ensure};
 use backend_local::{ForcedStore, StoreMember, preview_new_quorum};
 use std::fmt::Write;
@@ -23,7 +28,11 @@ const COMMAND: &str = "glusterd coordinator force-new-quorum --yes";
 ///
 /// # Errors
 /// What to tell the user; nothing was changed.
-pub async fn force_new_quorum(settings: &Settings, yes: bool) -> anyhow::Result<String> {
+pub async fn force_new_quorum(
+    settings: &Settings,
+    yes: bool,
+    open: OpenUrl,
+) -> anyhow::Result<String> {
     let url = &settings.coordinator.url;
     ensure!(
         url.as_str() == "local:",
@@ -57,12 +66,32 @@ pub async fn force_new_quorum(settings: &Settings, yes: bool) -> anyhow::Result<
     if done.is_sole {
         return Ok(sole());
     }
+    if let Err(error) = note_in_volumes(settings, open).await {
+        eprintln!(
+            "glusterd: changes that other nodes have made meanwhile may be dropped without a question when they \
+             return: {error:#}"
+        );
+    }
     Ok(format!(
         "This node is the only master of the store now, with {} changes. Start glusterd.\n\
          Nodes of the pool that run or return come over by themselves. Those that will not: \
          'gluster peer detach HOST force', once their bricks are replaced.\n",
         done.changes
     ))
+}
+
+/// Nodes that come over see by that which volumes they have changed meanwhile.
+async fn note_in_volumes(settings: &Settings, open: OpenUrl) -> anyhow::Result<()> {
+    let Some(pool) = noted_pool(&machine(settings)).await else { return Ok(()) };
+    let store = open(settings.clone(), settings.coordinator.url.clone()).await?;
+    let written = async {
+        let mut records = Records::read(&*store, pool).await?;
+        note_forced_quorum(&mut records);
+        anyhow::Ok(records.write(&*store, true).await?)
+    };
+    let written = written.await;
+    drop(store.close().await);
+    written.map(drop)
 }
 
 /// Alone, this node would split the pool that others have gone on with.
@@ -149,7 +178,7 @@ fn outlook(found: &ForcedStore) -> String {
     });
     text.push_str(
         "\nA member that returns later gives up what it has and comes over to this one; its data \
-         are kept in coordination/local/before. Use this only if the missing masters are lost for \
+         are kept in coordination/local/before, and it asks about volumes that it has changed meanwhile. Use this only if the missing masters are lost for \
          good; otherwise start them.",
     );
     text
@@ -176,7 +205,7 @@ mod tests {
         let mut settings = Settings { workdir: dir.path().into(), ..Settings::default() };
         settings.logdir = dir.path().into();
         settings.coordinator.url = url.to_owned();
-        let refused = force_new_quorum(&settings, yes).await.unwrap_err();
+        let refused = force_new_quorum(&settings, yes, |_, _| unreachable!()).await.unwrap_err();
         let history = std::fs::read_to_string(dir.path().join("cmd_history.log"));
         assert_eq!(
             history.unwrap_or_default().contains("force-new-quorum"),

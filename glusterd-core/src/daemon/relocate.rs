@@ -60,7 +60,9 @@ pub async fn relocate(
         CoordinatorCommand::Keep { side, yes } => keep(&desk.settings, side, yes).await,
         CoordinatorCommand::Begin { yes } => begin(&desk.settings, yes).await,
         CoordinatorCommand::RenewAuthority => renew_authority(&desk.settings).await,
-        CoordinatorCommand::ForceNewQuorum { yes } => force_new_quorum(&desk.settings, yes).await,
+        CoordinatorCommand::ForceNewQuorum { yes } => {
+            force_new_quorum(&desk.settings, yes, open).await
+        }
     };
     text.map(CommandAnswer::from)
 }

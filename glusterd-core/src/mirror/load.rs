@@ -58,7 +58,7 @@ impl Loaded {
         volumes.retain(|Changed { what: name, now, .. }| {
             let there = view.volumes.get(name);
             now.is_some_and(|now| match there.filter(|there| there.id.0 == now.id) {
-                Some(there) => there.version < now.version,
+                Some(there) => there.lacks(now.version),
                 None => !view.deleted.has(VolumeId(now.id), name.as_str()),
             })
         });

@@ -44,5 +44,7 @@ pub use schedule::{SCHEDULE, SnapshotInterval, SnapshotSchedule};
 pub use snapshot::{UnownedBricks, VolumeSnapshot};
 pub use snapshot_origin::{BrickMount, SnapshotOf};
 pub use task::{Counts, DefragStatus, Progress, Task, TaskKind};
-pub use volume::{Credentials, Status, SweptVolume, ThinArbiter, Transport, Volume};
+pub use volume::{
+    Credentials, MISSED_VERSIONS_MAX, Status, SweptVolume, ThinArbiter, Transport, Volume,
+};
 pub use word::is_volfile_word;

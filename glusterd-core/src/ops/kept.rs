@@ -86,7 +86,7 @@ impl KeptVolumes {
         let found = now.volumes.get(&known.name);
         let is_later = match found {
             Some(found) if found.id == known.id => {
-                found.version >= known.version && found.start_epoch >= known.start_epoch
+                !found.lacks(known.version) && found.start_epoch >= known.start_epoch
             }
             // A node that was sent away has no bricks there.
             _ if known.local_bricks(now.me).next().is_none() => return None,
@@ -127,6 +127,11 @@ impl KeptVolumes {
             Some((id, _)) if id != kept.volume.id => format!(
                 "the coordination service has another volume {name} than the one that has bricks \
                  here: these stay as they are. 'gluster volume start {name} force' decides for the other"
+            ),
+            Some((_, version)) if version > kept.volume.version => format!(
+                "volume {name} has changes here that the store lacked when it was forced to go on without this node: its \
+                 bricks stay as they are, and commands for it have no effect here. Restart glusterd here: then 'glusterd \
+                 coordinator keep' shows the differences, and decides"
             ),
             Some((_, version)) => format!(
                 "the coordination service has an earlier state of volume {name} (version {version}, \
@@ -177,6 +182,18 @@ mod tests {
         let marker = deleted.deleted.with([(gone.id, &gone.name)].into_iter());
         deleted.deleted.read(&marker);
         check(Arc::new(deleted), None);
+    }
+
+    #[test]
+    fn changes_beyond_a_forced_quorum_are_kept() {
+        let forced = |version| {
+            let mut volume = at_version(version);
+            volume.note_forced_quorum();
+            seen(vec![Volume { version: volume.version + 7, ..volume }])
+        };
+        check(forced(4), Some(5));
+        check(forced(5), Some(1012));
+        check(forced(6), Some(1013));
     }
 
     /// What removes bricks may come before whoever acts on the view.

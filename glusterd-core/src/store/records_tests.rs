@@ -47,6 +47,7 @@ fn volume() -> Volume {
             parent: sample::name("p"),
         }),
         start_epoch: 9,
+        forced_at: None,
         task: Some(Task {
             id,
             kind: TaskKind::FixLayout,

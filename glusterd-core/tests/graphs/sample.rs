@@ -74,6 +74,7 @@ pub fn volume(layout: Layout, subvolumes: usize) -> Volume {
         restored_from_snap: Uuid::nil(),
         snapshot: None,
         start_epoch: 1,
+        forced_at: None,
         task: None,
         sessions: vec![],
     };

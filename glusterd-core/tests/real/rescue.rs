@@ -215,3 +215,96 @@ fn the_last_node_gets_its_bricks_back_from_server_quorum() {
     field.each(&[2, 3], |node| field.start(node));
     field.agree(&[1, 2, 3]).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
 }
+
+/// Node 3 is forced to go on while the others are only cut off from it. They give `v` a brick, and it changes `v` more often.
+fn changed_on_both_sides() -> Field {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    for volume in ["v", "w"] {
+        field.must(1, &format!("volume create {volume} node1:/srv/b/{volume} force"));
+        field.must(1, &format!("volume start {volume}"));
+    }
+    field.agree(&[1, 2, 3]).unwrap();
+    field.node(3).end("TERM");
+    field.cut_off(3);
+    let change = |node: usize, line: &str| {
+        field.until(line, SETTLE, |field| field.gluster(node, line).exit == 0);
+    };
+    change(1, "volume add-brick v node2:/srv/b/v force");
+    let forced = field.node(3).sh("glusterd coordinator force-new-quorum --yes");
+    assert_eq!((forced.exit, forced.err.as_str()), (0, ""));
+    field.start(3);
+    for line in ["v user.mark 1", "v user.mark 2", "w user.mark forced"] {
+        change(3, &format!("volume set {line}"));
+    }
+    field
+}
+
+/// Node 2 runs all the time, and node 1 starts when it can reach the forced store.
+fn brick_stays_until(answer: &str) -> Field {
+    let field = changed_on_both_sides();
+    let brick = field.node(2).sh("pgrep -x glusterfsd").out;
+    field.node(1).end("TERM");
+    field.heal();
+    field.until("node 2 has come over, and says what it keeps", SETTLE, |field| {
+        field.gluster(2, "volume info w").out.contains("user.mark: forced")
+            && field.node(3).sh("glusterd health").out.contains("node2 goes by another state of v")
+    });
+    field.start(1);
+    field.until("node 1 asks", SETTLE, |field| {
+        let asked = field.node(1).sh("glusterd coordinator keep");
+        format!("{}{}", asked.out, asked.err).contains("node2:-srv-b-v")
+    });
+    assert_eq!(field.node(2).sh("pgrep -x glusterfsd").out, brick);
+    let kept = field.node(1).sh(&format!("glusterd coordinator keep {answer} --yes"));
+    assert_eq!(kept.out, "Done.\n", "{kept:?}");
+    field.agree(&[1, 2, 3]).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    field.until("nothing is kept", SETTLE, |field| {
+        !field.node(3).sh("glusterd health").out.contains("volume-kept")
+    });
+    let runs = if answer == "files" { brick } else { String::new() };
+    field.until("it counts", SETTLE, |field| field.node(2).sh("pgrep -x glusterfsd").out == runs);
+    assert!(field.must(1, "volume info w").contains("user.mark: forced"));
+    field
+}
+
+#[test]
+fn a_brick_that_was_added_beyond_a_forced_quorum_is_kept() {
+    assert!(brick_stays_until("files").must(3, "volume info v").contains("node2:/srv/b/v"));
+}
+
+#[test]
+fn a_brick_that_was_added_beyond_a_forced_quorum_is_given_up() {
+    assert!(brick_stays_until("service").must(2, "volume info v").contains("user.mark: 2"));
+}
+
+/// As docs/operators.md says.
+#[test]
+fn a_pool_is_split_in_its_files() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 2 node{1,2}:/srv/b/v force");
+    field.must(1, "volume create w node3:/srv/b/w force");
+    field.must(1, "volume start v");
+    field.must(1, "volume start w");
+    field.agree(&[1, 2, 3]).unwrap();
+    let bricks = || field.each(&[1, 2, 3], |node| field.node(node).sh("pgrep -x glusterfsd").out);
+    let ran = bricks();
+    let parts = [
+        (1, "$(grep -l node3 peers/*) vols/w"),
+        (2, "$(grep -l node3 peers/*) vols/w"),
+        (3, "peers/* vols/v"),
+    ];
+    field.each(&[1, 2, 3], |node| field.node(node).end("TERM"));
+    for (node, files) in parts {
+        let done =
+            field.node(node).sh(&format!("cd /var/lib/glusterd && rm -r {files} coordination"));
+        assert_eq!(done.exit, 0, "{done:?}");
+    }
+    field.each(&[1, 2, 3], |node| field.start(node));
+    for (node, volume, peers) in [(2, "v", 1), (3, "w", 0)] {
+        let set = format!("volume set {volume} user.mark apart");
+        field.until(&set, SETTLE, |field| field.gluster(node, &set).exit == 0);
+        assert_eq!(field.must(node, "volume list"), format!("{volume}\n"));
+        assert!(field.must(node, "peer status").contains(&format!("Number of Peers: {peers}")));
+    }
+    assert_eq!(bricks(), ran);
+}

@@ -85,6 +85,7 @@ impl Operation for CloneSnapshot {
             restored_from_snap: snapshot.id,
             snapshot: None,
             start_epoch: 0,
+            forced_at: None,
             task: None,
             ..(**source).clone()
         };
