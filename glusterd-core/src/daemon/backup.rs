@@ -11,10 +11,10 @@ use crate::model::{
     VolumeSnapshot,
 };
 use crate::options::rename_master;
-use crate::store::View;
 use crate::store::keys::{CONFIG, RecordKind};
 use crate::store::records::{self, decode_volume, encode_volume};
 use crate::store::transfer::Records;
+use crate::store::{Pool, View};
 use coord_api::Key;
 use std::collections::BTreeSet;
 use std::collections::btree_map::Entry;
@@ -114,12 +114,21 @@ pub fn count_as_newer<'a>(
     kept
 }
 
+/// Of the volumes that can be read.
+pub fn volume_names(records: &Records) -> impl Iterator<Item = VolumeName> {
+    let volumes = records.values.iter().filter(|(name, _)| is_volume(records.pool, name));
+    volumes.filter_map(|(_, value)| Some(decode_volume(value).ok()?.0.name))
+}
+
+fn is_volume(pool: Pool, name: &str) -> bool {
+    Key::new(&CONFIG, name).is_ok_and(|key| matches!(pool.holds(&key), RecordKind::Volume))
+}
+
 /// The records are those of a store that was forced to go on. Records of a newer glusterd stay as they are.
 pub fn note_forced_quorum(records: &mut Records) {
     let pool = records.pool;
     for (name, value) in &mut records.values {
-        let is_volume = |key: Key| matches!(pool.holds(&key), RecordKind::Volume);
-        if Key::new(&CONFIG, name).is_ok_and(is_volume)
+        if is_volume(pool, name)
             && let Ok((mut volume, swept)) = decode_volume(value)
         {
             volume.note_forced_quorum();

@@ -2,7 +2,7 @@
 
 use super::address::stopped_store;
 use super::answer::CommandAnswer;
-use super::backup::{count_as_newer, keep_names, keep_others, keep_snapshots};
+use super::backup::{count_as_newer, keep_names, keep_others, keep_snapshots, volume_names};
 use super::dump_file::load;
 use super::force::nobody_has_gone_on;
 use super::machine::machine;
@@ -68,14 +68,14 @@ impl Relocation {
         };
         let (pool, kept_text) = (records.pool.0, kept.told());
         let snapshots: Vec<&str> = kept.snapshots.iter().map(SnapshotName::as_str).collect();
-        let (renamed, returned) = (&kept.renamed, &kept.returned);
+        let (renamed, returned, revived) = (&kept.renamed, &kept.returned, &kept.revived);
         let kept: Vec<&str> = kept.volumes.iter().map(VolumeName::as_str).collect();
         Ok(CommandAnswer {
             text: format!(
                 "pool {pool}: {count} records, {changed} of them written to {url}, compared: equal\n{kept_text}{next}"
             ),
             fields: json!({"pool": pool, "records": count, "written": changed, "to": url, "kept": kept,
-                "kept_snapshots": snapshots, "renamed": renamed, "returned": returned, "next": next.trim_end()}),
+                "kept_snapshots": snapshots, "renamed": renamed, "returned": returned, "revived": revived, "next": next.trim_end()}),
         })
     }
 
@@ -95,15 +95,16 @@ impl Relocation {
             volumes.extend(keep_others(records, files.volumes.values()));
             snapshots = keep_snapshots(records, files.snapshots.values());
         }
-        let mut returned = Vec::new();
+        let (mut returned, mut revived) = (Vec::new(), Vec::new());
         // A node that has lost its files knows of no peers, and so of none that has gone.
         if is_own_pool && (files.others().next().is_some() || !files.volumes.is_empty()) {
             let me = noted_node(&machine(&self.settings)).await;
             let has_gone = |node: &NodeId| !files.peers.contains_key(node) && Some(*node) != me;
             let gone = records.nodes().into_iter().filter(|(node, _)| has_gone(node));
             returned.extend(gone.filter_map(|(_, names)| names.into_iter().next()));
+            revived.extend(volume_names(records).filter(|name| !files.volumes.contains_key(name)));
         }
-        Ok(KeptAtRestore { volumes, snapshots, renamed, returned })
+        Ok(KeptAtRestore { volumes, snapshots, renamed, returned, revived })
     }
 
     /// Another node would begin a pool of its own, and set the restored store aside.
@@ -168,6 +169,8 @@ struct KeptAtRestore {
     renamed: Vec<HostRename>,
     /// Names of nodes that were detached since the backup, and are members again.
     returned: Vec<String>,
+    /// Volumes that were deleted since the backup, and are there again.
+    revived: Vec<VolumeName>,
 }
 
 impl KeptAtRestore {
@@ -189,6 +192,9 @@ impl KeptAtRestore {
         let renamed = self.renamed.iter().map(|HostRename { from, to, .. }| {
             format!("node {from}: called {to} since the backup; it keeps that name\n")
         });
-        volumes.chain(snapshots).chain(renamed).chain(returned).collect()
+        let revived = self.revived.iter().map(|name| {
+            format!("volume {name}: deleted since the backup, and there again; unless it is to come back, stop and delete it\n")
+        });
+        volumes.chain(snapshots).chain(renamed).chain(returned).chain(revived).collect()
     }
 }

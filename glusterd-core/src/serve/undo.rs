@@ -59,6 +59,7 @@ impl Commands {
         let entry = found.iter().find(|entry| entry.revision == revision).ok_or_else(|| {
             no(format!("The history has no change {revision}: 'glusterd history' lists them"))
         })?;
+        refuse_namesakes(entry, found.iter().take_while(|later| later.revision != revision))?;
         let steps = undo(&self.engine.store().view(), entry)?;
         let commands: Vec<String> = steps.iter().map(|step| step.words.clone()).collect();
         for (number, step) in steps.iter().enumerate().filter(|_| yes) {
@@ -96,6 +97,23 @@ fn undo(view: &View, entry: &HistoryEntry) -> Result<Vec<GivenCommand>, Refusal>
     }
     let needed = entry.differences.iter().filter(|one| !follows_bitrot(entry, one));
     needed.map(|difference| step(view, difference)).collect()
+}
+
+/// # Errors
+/// One of the `later` changes has deleted a volume of `entry`: one that has its name now is another one.
+fn refuse_namesakes<'a>(
+    entry: &HistoryEntry,
+    later: impl Iterator<Item = &'a HistoryEntry>,
+) -> Result<(), Refusal> {
+    let concerns = |name: &str| entry.differences.iter().any(|one| one.volume == name);
+    let deletes =
+        |one: &&Difference| one.what == "volume" && one.after.is_none() && concerns(&one.volume);
+    match later.flat_map(|later| &later.differences).find(deletes) {
+        Some(deletion) => {
+            Err(no(format!("{}: it was deleted after this change", gone(&deletion.volume).text)))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Enabling bitrot detection lets the scrubber run, and disabling it stops that.
@@ -279,6 +297,20 @@ mod tests {
             (Err(no), Err(part)) => assert!(no.text.contains(part), "{}", no.text),
             (got, want) => panic!("{got:?}, not {want:?}"),
         }
+    }
+
+    #[test]
+    fn a_change_of_a_deleted_volume_is_not_undone_in_its_namesake() {
+        let entry = |volume: &str, what: &str| {
+            let one =
+                Difference { volume: volume.into(), what: what.into(), ..Difference::default() };
+            HistoryEntry { differences: vec![one], ..HistoryEntry::default() }
+        };
+        let refused = |later: HistoryEntry| {
+            refuse_namesakes(&entry("v", "auth.allow"), [&later].into_iter()).is_err()
+        };
+        assert!(refused(entry("v", "volume")));
+        assert!(!refused(entry("w", "volume")) && !refused(entry("v", "status")));
     }
 
     #[test]

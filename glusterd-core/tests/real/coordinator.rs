@@ -86,9 +86,11 @@ fn a_backup_of_a_running_pool_comes_back() {
 
 /// It may have been detached because it was stolen.
 #[test]
-fn a_restore_names_the_node_that_it_brings_back() {
+fn a_restore_names_what_it_brings_back() {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create gone node1:/srv/b/gone force");
     assert_eq!(coordinator(&field, 1, "dump local: /run/three.json").exit, 0);
+    field.must(1, "volume delete gone");
     field.must(1, "peer detach node3");
     field.until("the files know", SETTLE, |field| {
         field.node(1).sh("ls /var/lib/glusterd/peers | wc -l").out == "1\n"
@@ -97,4 +99,5 @@ fn a_restore_names_the_node_that_it_brings_back() {
     let restored = coordinator(&field, 1, "restore --replace /run/three.json local:");
     assert_eq!(restored.out.matches("detached since the backup").count(), 1, "{restored:?}");
     assert!(restored.out.contains("gluster peer detach node3 force"), "{restored:?}");
+    assert!(restored.out.contains("volume gone: deleted since the backup"), "{restored:?}");
 }
