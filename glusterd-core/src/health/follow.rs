@@ -149,7 +149,13 @@ fn without_service(judged: &PoolHealth, why: String, since: u64) -> PoolHealth {
 }
 
 fn with_first(own: Option<Finding>, judged: &PoolHealth) -> PoolHealth {
-    let findings = own.into_iter().chain(judged.findings.iter().cloned()).collect();
+    // The node that judges tells the same of this one.
+    let is_own = |other: &Finding| {
+        own.as_ref()
+            .is_some_and(|own| own.code == other.code && other.remedy.ends_with(&own.remedy))
+    };
+    let others = judged.findings.iter().filter(|other| !is_own(other));
+    let findings = own.iter().chain(others).cloned().collect();
     PoolHealth { findings, ..judged.clone() }
 }
 

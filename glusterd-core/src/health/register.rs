@@ -39,12 +39,14 @@ impl ReportSource {
     fn report(&self) -> NodeReport {
         let view = self.store.view();
         let sample = self.sampler.latest();
+        let held = self.store.readiness().borrow().why_held();
         report(OwnState {
             view: &view,
             clock_ahead_s: self.health.clock_ahead_s(),
             dead: &self.supervisor.dead(),
             sessions: &self.supervisor.troubled_sessions(&view),
             kept: &(self.kept)(),
+            held: held.as_deref(),
             sample: &sample,
             clients: &self.clients.subscribe().borrow(),
         })
@@ -58,7 +60,7 @@ pub async fn keep_registered(
 ) {
     let (mut views, mut processes) = (source.store.subscribe(), source.supervisor.changes());
     let (mut samples, mut judged) = (source.sampler.subscribe(), source.health.subscribe());
-    let mut clients = source.clients.subscribe();
+    let (mut clients, mut readiness) = (source.clients.subscribe(), source.store.readiness());
     let mut written: Option<(SessionId, NodeReport)> = None;
     loop {
         views.mark_unchanged();
@@ -66,6 +68,7 @@ pub async fn keep_registered(
         samples.mark_unchanged();
         judged.mark_unchanged();
         clients.mark_unchanged();
+        readiness.mark_unchanged();
         let session = announced.borrow_and_update().clone();
         if let Some(session) = session {
             let now = (session.id(), source.report());
@@ -84,6 +87,7 @@ pub async fn keep_registered(
             changed = samples.changed() => changed,
             changed = judged.changed() => changed,
             changed = clients.changed() => changed,
+            changed = readiness.changed() => changed,
             changed = announced.changed() => changed,
         };
         if changed.is_err() {

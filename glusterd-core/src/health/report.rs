@@ -105,6 +105,10 @@ pub enum Symptom {
         volume: String,
         address: String,
     },
+    /// The node does not act on what the coordination service says. `why` says so, and what decides.
+    ChangesHeld {
+        why: String,
+    },
     /// Of a later build.
     #[serde(other)]
     Other,
@@ -119,6 +123,8 @@ pub struct OwnState<'a> {
     pub sessions: &'a [TroubledSession],
     /// Volumes that are kept against the service's word, each with the reason.
     pub kept: &'a [(String, String)],
+    /// Why the configuration cannot be changed on the node.
+    pub held: Option<&'a str>,
     pub sample: &'a NodeSample,
     pub clients: &'a ClientRanges,
 }
@@ -133,6 +139,7 @@ pub fn report(own: OwnState<'_>) -> NodeReport {
     symptoms
         .extend(own.kept.iter().cloned().map(|(volume, why)| Symptom::VolumeKept { volume, why }));
     symptoms.extend(own.sample.disconnected_mounts.iter().cloned().map(Symptom::MountDisconnected));
+    symptoms.extend(own.held.map(|why| Symptom::ChangesHeld { why: why.to_owned() }));
     let away = own.sample.thin_arbiters_away.iter().cloned();
     symptoms.extend(away.map(|(volume, address)| Symptom::ThinArbiterAway { volume, address }));
     for key in &own.sample.silent {
@@ -241,6 +248,7 @@ mod tests {
         let range = ClientRange { least: 1, most: 2 };
         let clients = [(key("/b"), range)].into_iter().collect();
         let report = report(OwnState {
+            held: None,
             view: &view,
             clock_ahead_s: 0,
             dead,

@@ -47,6 +47,13 @@ pub(super) fn of_symptom(node: &str, symptom: &Symptom) -> Option<Finding> {
             of_volume(volume, finding("volume-kept", Severity::Error, &about, reason, remedy))
         }
         Symptom::ThinArbiterAway { volume, address } => thin_arbiter_away(node, volume, address),
+        Symptom::ChangesHeld { why } => {
+            let reason = format!(
+                "{node} does not follow the pool's configuration: its bricks and volfiles may be others than the pool shows"
+            );
+            let remedy = format!("On {node}: {}", why.trim_end_matches('.'));
+            finding("changes-held", Severity::Error, node, reason, remedy)
+        }
         Symptom::Other => return None,
     })
 }

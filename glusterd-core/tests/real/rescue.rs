@@ -254,12 +254,17 @@ fn brick_stays_until(answer: &str) -> Field {
         let asked = field.node(1).sh("glusterd coordinator keep");
         format!("{}{}", asked.out, asked.err).contains("node2:-srv-b-v")
     });
+    field.until("the others tell of that", SETTLE, |field| {
+        field.node(3).sh("glusterd health").out.contains("node1 does not follow the pool's")
+    });
+    assert_eq!(field.node(1).sh("glusterd health").out.matches("changes-held").count(), 1);
     assert_eq!(field.node(2).sh("pgrep -x glusterfsd").out, brick);
     let kept = field.node(1).sh(&format!("glusterd coordinator keep {answer} --yes"));
     assert_eq!(kept.out, "Done.\n", "{kept:?}");
     field.agree(&[1, 2, 3]).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
     field.until("nothing is kept", SETTLE, |field| {
-        !field.node(3).sh("glusterd health").out.contains("volume-kept")
+        let told = field.node(3).sh("glusterd health").out;
+        !told.contains("volume-kept") && !told.contains("changes-held")
     });
     let runs = if answer == "files" { brick } else { String::new() };
     field.until("it counts", SETTLE, |field| field.node(2).sh("pgrep -x glusterfsd").out == runs);
