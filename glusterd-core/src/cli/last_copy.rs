@@ -1,10 +1,17 @@
-//! Bricks that must not leave their set of copies, because those that stay cannot stand in for them.
+//! Bricks that must not leave their set of copies or fragments, because those that stay cannot stand in for them.
 //!
 //! Stock's daemon does not look. An administrator who gives up what a brick has stops it first.
 
 use super::common::PoolStatus;
+use crate::host::FragmentVersions;
 use crate::model::{Brick, Kind, NodeId, Refusal, Volume};
-use crate::ops::{FindUnhealed, GetStatus, PlanContext};
+use crate::ops::{FindUnhealed, GetFragmentVersions, GetStatus, PlanContext};
+use std::time::Duration;
+use uuid::Uuid;
+
+/// Fragments of a file that is being written differ for a moment; those that are not healed differ at each look.
+const LOOKS: usize = 3;
+const PAUSE: Duration = Duration::from_millis(200);
 
 /// A brick with data that leaves, and those with data of its set that stay.
 struct Handover<'a> {
@@ -60,6 +67,74 @@ pub async fn refuse_last_copies(
     Ok(())
 }
 
+/// The same for the brick at position `at` of a dispersed volume. Of one that is down nothing is known, and it may leave.
+///
+/// # Errors
+/// It has fragments of a file of which the others that answer have too few. Healing would delete those.
+pub async fn refuse_needed_fragments(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    at: usize,
+) -> Result<(), Refusal> {
+    let (layout, leaving) = (&volume.layout, &volume.bricks[at]);
+    if layout.kind != Kind::Disperse || !cx.alive().contains(&leaving.node) {
+        return Ok(());
+    }
+    let asked = GetStatus { volume: volume.name.to_string(), detail: false };
+    if PoolStatus::of(cx.ask_all(vec![leaving.node], asked).await).is_online(leaving) != Some(true)
+    {
+        return Ok(());
+    }
+    let set = volume.bricks.iter().skip(at / layout.leaf() * layout.leaf()).take(layout.leaf());
+    let staying: Vec<&Brick> =
+        set.filter(|it| it.id != leaving.id && cx.alive().contains(&it.node)).collect();
+    let ask = |brick: &Brick, gfids| {
+        (brick.node, GetFragmentVersions { path: brick.path.clone(), gfids })
+    };
+    let mut suspects: Option<Vec<Uuid>> = None;
+    for _ in 0..LOOKS {
+        if suspects.is_some() {
+            tokio::time::sleep(PAUSE).await;
+        }
+        let (node, asked) = ask(leaving, suspects);
+        let Ok(own) = cx.ask(node, asked).await else {
+            tracing::warn!(brick = %leaving.spec(), "it is not known whether this brick's fragments are needed");
+            return Ok(());
+        };
+        let asked = staying.iter().map(|brick| ask(brick, Some(own.keys().copied().collect())));
+        let answers = cx.ask_each(asked.collect()).await;
+        let others: Vec<_> = answers.into_iter().filter_map(|(_, answer)| answer.ok()).collect();
+        let needed = needed_fragments(
+            &own,
+            &others,
+            layout.disperse.saturating_sub(layout.redundancy) as usize,
+        );
+        if needed.is_empty() {
+            return Ok(());
+        }
+        suspects = Some(needed);
+    }
+    let gfid = suspects.into_iter().flatten().next().unwrap_or_default();
+    let why = format!(
+        "has fragments without which files cannot be read until they are healed, as <gfid:{gfid}>; a new brick that stays \
+         empty needs 'gluster volume heal {} full'",
+        volume.name
+    );
+    Err(refusal(volume, leaving, &why))
+}
+
+/// The files that can be put together with `own`, and not without. That takes `count` fragments.
+fn needed_fragments(
+    own: &FragmentVersions,
+    others: &[FragmentVersions],
+    count: usize,
+) -> Vec<Uuid> {
+    let is_needed = |(gfid, version): &(&Uuid, &String)| {
+        others.iter().filter(|other| other.get(gfid) == Some(version)).count() + 1 == count
+    };
+    own.iter().filter(is_needed).map(|(gfid, _)| *gfid).collect()
+}
+
 /// Whole sets that leave hand nothing over.
 fn handovers<'a>(volume: &'a Volume, positions: &[usize]) -> Vec<Handover<'a>> {
     let layout = &volume.layout;
@@ -82,4 +157,31 @@ fn refusal(volume: &Volume, leaving: &Brick, why: &str) -> Refusal {
          {name} info' lists nothing; files in split-brain need your decision. To give up what only this brick has, stop \
          it while the volume is started: gluster volume reset-brick {name} {brick} start"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fragment_is_needed_if_it_is_the_last_that_makes_enough() {
+        let brick = |version: &str| match version {
+            "" => FragmentVersions::new(),
+            _ => [(Uuid::nil(), version.to_owned())].into(),
+        };
+        let check = |others: &[&str], count, want: bool| {
+            let versions: Vec<_> = others.iter().map(|version| brick(version)).collect();
+            assert_eq!(
+                needed_fragments(&brick("2"), &versions, count).len() == 1,
+                want,
+                "{others:?}"
+            );
+        };
+        check(&["2", "2"], 2, false);
+        check(&["2", "1"], 2, true);
+        check(&["2", ""], 2, true);
+        check(&["3", "3"], 2, false);
+        check(&["2", "2", "2", "2", "1"], 4, false);
+        check(&["2", "2", "2", "", "1"], 4, true);
+    }
 }

@@ -9,7 +9,7 @@
 use super::bricks::{PlacedBrick, WantedBricks, refuse_former_files};
 use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, blamed, handler_volume};
 use super::hosts::{HostTable, find_brick};
-use super::last_copy::refuse_last_copies;
+use super::last_copy::{refuse_last_copies, refuse_needed_fragments};
 use super::motion::{blame_new, mark_new};
 use super::replication::refuse_while_replicating;
 use crate::model::{Brick, BrickSpec, DefragStatus, Kind, NodeId, Refusal, Volume, overlaps};
@@ -169,8 +169,8 @@ impl ReplaceBrick {
         let down: Vec<_> = down.iter().map(|brick| brick.spec().to_string()).collect();
         Err(Refusal::staged(format!(
             "The files of {source} could not be healed from other bricks. These are down, or their glusterd is: {}. \
-             Start them first (gluster volume start {name} force). If all bricks of this set are lost, take them out \
-             with remove-brick force, or create the volume anew.",
+             Start them first (gluster volume start {name} force), and let them be healed. If all bricks of this set are lost, \
+             take them out with remove-brick force, or create the volume anew.",
             down.join(", ")
         )))
     }
@@ -221,6 +221,7 @@ impl ReplaceBrick {
         }
         self.check_sources(cx, volume, at).await?;
         refuse_last_copies(cx, volume, &[at]).await?;
+        refuse_needed_fragments(cx, volume, at).await?;
         let after = self.after(volume, at, &placed);
         self.mark(cx, &after, old, placed).await?;
         Ok(Some(Commit::next_version(after)))

@@ -19,7 +19,7 @@ use super::{
 };
 use async_trait::async_trait;
 pub use faults::{Faults, ROOMY};
-use made_up::{absent, address_of, brick_port, fs_detail, next};
+use made_up::{absent, address_of, fs_detail, next};
 pub use mem_fs::{MemFs, MemNode};
 use parking_lot::Mutex;
 pub use snapshots::MemSnapshots;
@@ -74,19 +74,6 @@ impl FakeHost {
             changed: watch::Sender::new(0),
             held: watch::Sender::new(false),
         }
-    }
-
-    /// Ends a process as `kill -9` from outside would: its pid file stays.
-    pub fn kill(&self, pid: i32) {
-        let mut state = self.state.lock();
-        if let Some(process) = state.processes.remove(&pid) {
-            if let Some(port) = brick_port(&process) {
-                state.ports.remove(&port);
-            }
-            state.open.retain(|(owner, _)| *owner != pid);
-        }
-        drop(state);
-        self.changed.send_modify(|count| *count += 1);
     }
 
     fn is_alive(&self, target: &ProcessRef) -> bool {
@@ -150,6 +137,14 @@ impl Host for FakeHost {
 
     async fn unhealed_file(&self, path: &str, _: &[String]) -> io::Result<Option<Uuid>> {
         self.fs.device(path).map(|_| None)
+    }
+
+    async fn fragment_versions(
+        &self,
+        path: &str,
+        _: Option<Vec<Uuid>>,
+    ) -> io::Result<super::FragmentVersions> {
+        self.fs.device(path).map(|_| Default::default())
     }
 
     async fn free_pid_file(&self, _: &str) -> io::Result<bool> {

@@ -2,9 +2,12 @@
 //!
 //! Facts: the index translator links a file by its gfid into `.glusterfs/indices/xattrop` while a copy of it lacks
 //! something, beside one called `xattrop-UUID`. The file's attribute `trusted.afr.ID` counts the changes that the
-//! brick with that id has missed (xlators/features/index, xlators/cluster/afr, v10.3).
+//! brick with that id has missed. Of a dispersed file, `trusted.ec.version` counts the changes that this fragment has
+//! got, in two big-endian numbers (xlators/features/index, xlators/cluster/afr, xlators/cluster/ec, v10.3).
 
 use super::former_files::file_of_volume;
+use rustix::io::Errno;
+use std::collections::BTreeMap;
 use std::io;
 use uuid::Uuid;
 
@@ -12,7 +15,12 @@ use uuid::Uuid;
 pub(super) const INDEX: &str = ".glusterfs/indices/xattrop";
 /// Files of the index that one question looks at.
 const EXAMINED_MAX: usize = 100_000;
+/// Fragments of the index that one answer has room for.
+const FRAGMENTS_MAX: usize = 2000;
 const ROOT: Uuid = Uuid::from_u128(1);
+
+/// By gfid. Fragments of a file can be put together only if their versions are the same.
+pub type FragmentVersions = BTreeMap<Uuid, String>;
 
 /// The gfids in the index. Bricks without copies have none.
 pub(super) fn indexed(brick: &str) -> io::Result<impl Iterator<Item = Uuid> + use<>> {
@@ -42,12 +50,38 @@ pub(super) fn unhealed_file(brick: &str, ids: &[String]) -> io::Result<Option<Uu
 }
 
 fn has_missed(path: &str, id: &str) -> bool {
-    let (name, mut counters) = (format!("trusted.afr.{id}"), [0u8; 12]);
-    // Only the link to a folder has no id and is followed. A client's link may lead anywhere.
-    let has_own_id = rustix::fs::lgetxattr(path, "trusted.gfid", &mut [0u8; 16][..]).is_ok();
-    let read = match has_own_id {
-        true => rustix::fs::lgetxattr(path, &name, &mut counters[..]),
-        false => rustix::fs::getxattr(path, &name, &mut counters[..]),
+    let mut counters = [0u8; 12];
+    read_attribute(path, &format!("trusted.afr.{id}"), &mut counters).is_ok() && counters != [0; 12]
+}
+
+/// The versions of these fragments; without `gfids` of those in the index, and of the root. Those that the brick lacks
+/// are left out.
+pub(super) fn fragment_versions(
+    brick: &str,
+    gfids: Option<Vec<Uuid>>,
+) -> io::Result<FragmentVersions> {
+    let gfids = match gfids {
+        Some(gfids) => gfids,
+        None if file_of_volume(brick).is_none() => Vec::new(),
+        // A brick that was replaced a moment ago lacks everything, and no index says so yet.
+        None => indexed(brick)?.take(FRAGMENTS_MAX).chain([ROOT]).collect(),
     };
-    read.is_ok() && counters != [0; 12]
+    let version = |gfid: Uuid| {
+        let mut version = [0u8; 16];
+        match read_attribute(&path_of(brick, gfid), "trusted.ec.version", &mut version) {
+            Ok(_) | Err(Errno::NODATA) => {
+                Some((gfid, format!("{:x}", u128::from_be_bytes(version))))
+            }
+            Err(_) => None,
+        }
+    };
+    Ok(gfids.into_iter().filter_map(version).collect())
+}
+
+fn read_attribute(path: &str, name: &str, value: &mut [u8]) -> Result<usize, Errno> {
+    // Only the link to a folder has no id and is followed. A client's link may lead anywhere.
+    match rustix::fs::lgetxattr(path, "trusted.gfid", &mut [0u8; 16][..]) {
+        Ok(_) => rustix::fs::lgetxattr(path, name, value),
+        Err(_) => rustix::fs::getxattr(path, name, value),
+    }
 }

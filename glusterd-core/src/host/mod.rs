@@ -43,6 +43,7 @@ pub use filters::VolfileFilters;
 pub use former_files::FILES_ARE_CURRENT;
 pub use fs::BrickFs;
 pub use fs_detail::FsDetail;
+pub use heal_index::FragmentVersions;
 pub use hooks::{EVENTS as HOOK_EVENTS, GSYNC_CREATE, HookQueue, HookRun, NODE_ARGUMENT, Phase};
 pub use mount_broker::MountBroker;
 pub use port_reservation::{foreign_listeners, listen_tcp, reserve_port};
@@ -113,6 +114,13 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
 
     /// The gfid of a file or folder of a brick of which all the bricks with these ids lack something.
     async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>>;
+
+    /// Of a brick of a dispersed volume: those of `gfids` that it has, or else those that other bricks may lack.
+    async fn fragment_versions(
+        &self,
+        path: &str,
+        gfids: Option<Vec<Uuid>>,
+    ) -> io::Result<FragmentVersions>;
 
     /// `None`: it has ended.
     async fn process_usage(&self, pid: i32) -> Option<ProcessUsage>;

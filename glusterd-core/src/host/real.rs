@@ -130,6 +130,15 @@ impl Host for RealHost {
         blocking(move || super::heal_index::unhealed_file(&path, &ids)).await
     }
 
+    async fn fragment_versions(
+        &self,
+        path: &str,
+        gfids: Option<Vec<Uuid>>,
+    ) -> io::Result<super::FragmentVersions> {
+        let path = path.to_owned();
+        blocking(move || super::heal_index::fragment_versions(&path, gfids)).await
+    }
+
     async fn free_pid_file(&self, pid_file: &str) -> io::Result<bool> {
         let path = pid_file.to_owned();
         blocking(move || super::pid_lock::free_pid_file(&path)).await

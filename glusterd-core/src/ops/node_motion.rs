@@ -11,10 +11,11 @@
 use super::node::{LocalNode, no_such_volume, unwritable};
 use super::node_locks::{GLUSTERFS, MOUNT_BOUND, make_mount_folder, unmount};
 use super::request::{
-    BlameEmpty, CallService, FindOpenFile, FindUnhealed, ResumeBrick, SuspendBrick,
+    BlameEmpty, CallService, FindOpenFile, FindUnhealed, GetFragmentVersions, ResumeBrick,
+    SuspendBrick,
 };
 use super::response::RebalanceState;
-use crate::host::{Command, Host};
+use crate::host::{Command, FragmentVersions, Host};
 use crate::model::{Counts, DefragStatus, Refusal, Task, Volume, VolumeName};
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
@@ -163,6 +164,14 @@ impl LocalNode {
         let found = self.host.unhealed_file(&asked.path, &asked.ids).await;
         let gfid = found.map_err(|error| Refusal::staged(crate::host::reason(&error)))?;
         Ok(gfid.map(|gfid| gfid.to_string()))
+    }
+
+    pub(super) async fn fragment_versions(
+        &self,
+        asked: &GetFragmentVersions,
+    ) -> Result<FragmentVersions, Refusal> {
+        let found = self.host.fragment_versions(&asked.path, asked.gfids.clone()).await;
+        found.map_err(|error| Refusal::staged(crate::host::reason(&error)))
     }
 
     /// Looks again and again for half a second: a busy client has each of its files open for a moment only.

@@ -13,6 +13,7 @@ use super::response::{
 use super::roots::NodeRoots;
 use super::session_settings::SettingCheck;
 use crate::health::BrickTrend;
+use crate::host::FragmentVersions;
 use crate::model::{Brick, Volume};
 use crate::options::NodeFacts;
 use crate::rpc::Dict;
@@ -183,6 +184,8 @@ requests! {{
     ExpectBricks: ExpectBricks { paths: Vec<String>, } -> ();
     /// Name a file of this brick of which the bricks with these ids all lack something.
     FindUnhealed: FindUnhealed { path: String, ids: Vec<String>, } -> Option<String>;
+    /// Which versions do these fragments of a dispersed brick have? Without `gfids`: those that other bricks may lack.
+    FragmentVersions: GetFragmentVersions { path: String, gfids: Option<Vec<Uuid>>, } -> FragmentVersions;
     /// Name a file that a client has open on this brick, or opens soon.
     FindOpenFile: FindOpenFile { volume: String, path: String, } -> Option<String>;
     /// Make the other copies remember, through a mount of `volfile`, that the bricks with these ids lack

@@ -70,6 +70,7 @@ impl LocalNode {
             NodeRequest::MarkEmpty(r) => response(r, self.mark_empty(&r.paths).await),
             NodeRequest::ExpectBricks(r) => done(async { self.expect_bricks(&r.paths) }).await,
             NodeRequest::FindUnhealed(r) => response(r, self.find_unhealed(r).await),
+            NodeRequest::FragmentVersions(r) => response(r, self.fragment_versions(r).await),
             NodeRequest::FindOpenFile(r) => response(r, Ok(self.find_open_file(r).await)),
             NodeRequest::BlameEmpty(r) => response(r, self.blame_empty(r).await),
             // What the installed release's own programs do, and files for them.

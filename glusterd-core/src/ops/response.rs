@@ -5,7 +5,7 @@ use super::request::SharedFile;
 use super::roots::NodeRoots;
 use super::session_settings::SettingCheck;
 use crate::health::BrickTrend;
-use crate::host::{BrickPlace, FsDetail, PlannedSnapshot};
+use crate::host::{BrickPlace, FragmentVersions, FsDetail, PlannedSnapshot};
 use crate::model::{Brick, BrickMount, Counts, DefragStatus, errno};
 use crate::options::NodeFacts;
 use crate::rpc::Dict;
@@ -36,6 +36,7 @@ pub enum NodeResponse {
     Workers(Vec<BrickWorker>),
     Setting(SettingCheck),
     Machine(MachineFacts),
+    Fragments(FragmentVersions),
     /// The node says no, in stock's words.
     Refused {
         text: String,
@@ -141,7 +142,8 @@ bodies!(
     QuotaUsage(Vec<QuotaUsage>),
     Workers(Vec<BrickWorker>),
     Setting(SettingCheck),
-    Machine(MachineFacts)
+    Machine(MachineFacts),
+    Fragments(FragmentVersions)
 );
 
 impl ResponseBody for () {

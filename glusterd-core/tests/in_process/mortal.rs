@@ -187,6 +187,14 @@ macro_rules! through {
                 self.host.unhealed_file(path, ids).await
             }
 
+            async fn fragment_versions(
+                &self,
+                path: &str,
+                gfids: Option<Vec<Uuid>>,
+            ) -> io::Result<glusterd_core::host::FragmentVersions> {
+                self.host.fragment_versions(path, gfids).await
+            }
+
             async fn free_pid_file(&self, pid_file: &str) -> io::Result<bool> {
                 self.host.free_pid_file(pid_file).await
             }

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use super::field::{Backend, Field, Plan};
+use super::field::{Backend, Field, Plan, SETTLE};
 use super::sandbox::{Kind, Sandbox};
+use super::writer::Writer;
 
 /// A few small files, on a machine that may be busy.
 const MOVED: Duration = Duration::from_secs(60);
@@ -240,6 +241,67 @@ fn a_copy_that_the_others_cannot_stand_in_for_stays() {
     field.must(1, "volume start v");
     field.must(1, "volume reset-brick v node2:/srv/b/v start");
     field.must(1, remove);
+}
+
+/// Stock's daemon replaces the brick, and healing then deletes the files of which too few fragments are left.
+#[test]
+fn a_brick_with_fragments_that_are_needed_stays() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v disperse 3 redundancy 1 node{1..3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let replace = |node: usize| {
+        format!("volume replace-brick v node{node}:/srv/b/v node{node}:/srv/b/w commit force")
+    };
+    let is_refused = |node: usize| {
+        let done = field.gluster(1, &replace(node));
+        assert!(done.exit != 0 && done.err.contains("has fragments without which"), "{done:?}");
+    };
+    let heal = || {
+        field.must(1, "volume heal v enable");
+        field.until("all is healed", SETTLE, |field| {
+            let _not_up_yet =
+                ["v full", "v"].map(|how| field.gluster(1, &format!("volume heal {how}")));
+            let has_all = |node: usize| {
+                field
+                    .node(node)
+                    .sh("test -s /srv/b/w/d/20 -o ! -e /srv/b/w/.glusterfs/indices")
+                    .exit
+                    == 0
+            };
+            field.all().all(has_all)
+                && field
+                    .gluster(1, "volume heal v info")
+                    .out
+                    .matches("Number of entries: 0\n")
+                    .count()
+                    == 3
+        });
+    };
+    field.must(1, "volume heal v disable");
+    field.must(1, "volume set v disperse.background-heals 0");
+    field.must(1, "volume reset-brick v node2:/srv/b/v start");
+    let write =
+        "mkdir /mnt/m/d && for i in $(seq 20); do echo $i > /mnt/m/d/$i; done && umount /mnt/m";
+    assert_eq!(field.client.sh(write).exit, 0);
+    field.must(1, "volume start v force");
+    is_refused(1);
+
+    // The brick that is behind may go. Its successor is empty, which no index says.
+    field.must(1, &replace(2));
+    is_refused(1);
+    heal();
+    field.must(1, "volume heal v disable");
+    field.must(1, &replace(1));
+    is_refused(3);
+    heal();
+
+    field.mount("v");
+    let writer = Writer::begin(&field.client);
+    field.must(1, &replace(3));
+    heal();
+    assert_eq!(field.client.sh("cat /mnt/m/d/* | wc -l").out, "20\n");
+    writer.end(&field.client);
 }
 
 /// The usual way to move a volume. A new copy is marked at the root of the others alone, which is a folder.

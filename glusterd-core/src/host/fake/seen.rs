@@ -2,6 +2,7 @@
 
 use super::super::{Command, HookRun, OperatorEvent, Process, Signal};
 use super::FakeHost;
+use super::made_up::brick_port;
 
 impl FakeHost {
     pub fn add_local(&self, host: &str) {
@@ -11,6 +12,19 @@ impl FakeHost {
     /// From now on that machine takes connections.
     pub fn add_reachable(&self, host: &str) {
         self.state.lock().reachable.insert(host.to_owned());
+    }
+
+    /// Ends a process as `kill -9` from outside would: its pid file stays.
+    pub fn kill(&self, pid: i32) {
+        let mut state = self.state.lock();
+        if let Some(process) = state.processes.remove(&pid) {
+            if let Some(port) = brick_port(&process) {
+                state.ports.remove(&port);
+            }
+            state.open.retain(|(owner, _)| *owner != pid);
+        }
+        drop(state);
+        self.changed.send_modify(|count| *count += 1);
     }
 
     pub fn occupy_port(&self, port: u16) {
