@@ -15,6 +15,7 @@ mod claims;
 mod decision;
 mod doubts;
 mod dump_file;
+mod file_systems;
 mod first_use;
 mod force;
 mod http;

@@ -119,6 +119,10 @@ pub fn taken_volume(files: &Volume, there: Option<&Volume>) -> Volume {
     for brick in &mut volume.bricks {
         let known = there.bricks.iter().find(|known| known.reference() == brick.reference());
         brick.resets = known.map_or(0, |known| known.resets);
+        // Stock's daemon knows the file systems of its own node's bricks alone.
+        if brick.fsid == 0 {
+            brick.fsid = known.map_or(0, |known| known.fsid);
+        }
     }
     let id = |volume: &Volume| volume.task.as_ref().map(|task| task.id);
     if id(&volume) == id(there) {
@@ -262,5 +266,14 @@ mod tests {
         assert_eq!(taken.start_epoch, 1, "its bricks are marked");
         files.status = Status::Created;
         assert_eq!(taken_volume(&files, None).start_epoch, 0);
+    }
+
+    #[test]
+    fn files_of_another_node_take_no_file_system_away() {
+        let [mut files, mut there] = [(); 2].map(|()| sample::volume("v", &["/a", "/b"]));
+        (files.bricks[0].fsid, files.bricks[1].fsid) = (0, 3);
+        (there.bricks[0].fsid, there.bricks[1].fsid) = (1, 2);
+        let taken = taken_volume(&files, Some(&there));
+        assert_eq!((taken.bricks[0].fsid, taken.bricks[1].fsid), (1, 3));
     }
 }

@@ -7,6 +7,7 @@
 
 use super::changes::Comparison;
 use super::decision::{Decisions, Question};
+use super::file_systems::unknown_fsids;
 use super::lineage::Lineage;
 use super::reconcile::taken_volume;
 use super::unversioned::FoundAtStart;
@@ -203,8 +204,9 @@ impl Takeover {
             }
         }
         let Some(versioned) = self.versioned_view().await else { return false };
+        let fsids = &unknown_fsids(&**host, files, &versioned.view).await;
         let (written_names, is_first_start) = (&self.loaded.written_names, !self.loaded.has_note);
-        let found = FoundAtStart { files, written_names, moving: &moving, is_first_start };
+        let found = FoundAtStart { files, written_names, moving: &moving, fsids, is_first_start };
         let edits = found.edits(&versioned.view);
         for edit in &edits {
             if let Edit::PutPeer(Peer { id, hostnames, .. }) = edit {

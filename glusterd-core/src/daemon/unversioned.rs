@@ -1,9 +1,11 @@
-//! What changes in a node's files without a new version: tasks, the list of quota limits, and the names of peers.
+//! What changes in a node's files without a new version: tasks, the list of quota limits, the file systems of its bricks, and the
+//! names of peers.
 //!
 //! Pure. Stock's daemon notes on each node how a task stands there, and nothing of the other nodes; a node that was off has neither the task
 //! nor the limits. So no node's files speak for the pool, and every node adds what its own say: a removal that is through
 //! on one node may have left files on another.
 
+use super::reconcile::has_missed_limits;
 use crate::mirror::names_digest;
 use crate::model::{Brick, DefragStatus, NodeId, Peer, Task, TaskKind, Volume, VolumeName};
 use crate::store::{Edit, View};
@@ -17,6 +19,8 @@ pub(super) struct FoundAtStart<'a> {
     pub written_names: &'a BTreeMap<NodeId, u64>,
     /// Volumes whose rebalance process runs here.
     pub moving: &'a BTreeSet<VolumeName>,
+    /// The file systems of this node's bricks, by their paths, where the service does not know them.
+    pub fsids: &'a BTreeMap<String, u64>,
     /// This daemon has never written the files. Otherwise it sees what others have changed of the limits.
     pub is_first_start: bool,
 }
@@ -59,7 +63,16 @@ impl FoundAtStart<'_> {
             && own.quota_version == volume.quota_version
             && own.quota.version >= volume.quota.version
         {
-            own.quota.limits.iter().for_each(|limit| after.quota.add(*limit));
+            let is_later =
+                own.quota.version > volume.quota.version && !has_missed_limits(own, volume);
+            match is_later && own.options.is_on("features.quota") {
+                true => after.quota = own.quota.clone(),
+                false => own.quota.limits.iter().for_each(|limit| after.quota.add(*limit)),
+            }
+        }
+        // Bricks without one count as sharing a file system, and report only a part of its size.
+        for brick in after.bricks.iter_mut().filter(|it| it.node == there.me && it.fsid == 0) {
+            brick.fsid = self.fsids.get(&brick.path).copied().unwrap_or(0);
         }
         let mut ended = None;
         if let Some(own) = own.task.as_ref().filter(|own| !own.id.is_nil())
@@ -131,6 +144,7 @@ mod tests {
         let edits = FoundAtStart {
             files: &files,
             written_names: &BTreeMap::new(),
+            fsids: &BTreeMap::new(),
             moving: &moving,
             is_first_start: true,
         }
@@ -171,6 +185,7 @@ mod tests {
             let found = FoundAtStart {
                 files: &with(own),
                 written_names: &BTreeMap::new(),
+                fsids: &BTreeMap::new(),
                 moving: &BTreeSet::new(),
                 is_first_start,
             };
@@ -183,6 +198,29 @@ mod tests {
             [limits(2, 1, true), limits(1, 2, true), limits(2, 1, false)],
             [Some(2), None, None]
         );
+    }
+
+    #[test]
+    fn a_limit_whose_removal_the_first_node_has_missed_goes() {
+        let limit = |folder| QuotaLimit { gfid: Uuid::from_u128(folder), kind: LimitKind::Usage };
+        let with = |folders: &[u128], version| {
+            let mut volume = sample::volume("v", &["/a"]);
+            volume.options.set("features.quota", "on");
+            folders.iter().for_each(|folder| volume.quota.add(limit(*folder)));
+            volume.quota.version = version;
+            sample::view(vec![volume])
+        };
+        let limits = |files: View| {
+            let (written_names, fsids, moving) = &Default::default();
+            let found =
+                FoundAtStart { files: &files, written_names, fsids, moving, is_first_start: true };
+            match &found.edits(&with(&[1, 2], 2))[..] {
+                [Edit::PutVolume(volume)] => volume.quota.limits.len(),
+                other => panic!("{other:?}"),
+            }
+        };
+        assert_eq!(limits(with(&[1], 3)), 1);
+        assert_eq!(limits(with(&[1, 3, 4], 3)), 4, "each has missed limits of the other");
     }
 
     /// The node has no brick, or others have renamed all nodes with bricks before.
@@ -200,6 +238,7 @@ mod tests {
             let found = FoundAtStart {
                 files: &with(in_file),
                 written_names: &[(id, names_digest(&peer(written)))].into(),
+                fsids: &BTreeMap::new(),
                 moving: &BTreeSet::new(),
                 is_first_start: false,
             };

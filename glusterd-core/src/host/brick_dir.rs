@@ -5,7 +5,9 @@
 //! node refuses; so do we: the next create with the same path needs force there and here.
 
 use super::dirs::WORK_DEFAULT;
-use super::fs::BrickFs;
+use super::files;
+use super::former_files::former_file;
+use super::fs::{BrickFs, RealFs};
 use nix::libc::{ENODATA, ENOTDIR};
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -81,6 +83,18 @@ pub enum VolumeIdCheck {
     Missing(String),
     /// Another volume's, or no uuid at all.
     Other(String),
+}
+
+/// Where a directory of this machine lies.
+pub(super) fn place(path: &str) -> io::Result<BrickPlace> {
+    let root = mount_root(&RealFs, path)?;
+    Ok(BrickPlace {
+        real_path: files::real_path(path)?,
+        mount_dir: mount_dir(path, &root),
+        fsid: RealFs.fsid(path)?,
+        warning: None,
+        former_file: former_file(path),
+    })
 }
 
 /// Makes the directory if it is missing and tells whether it can become a brick. Leaves no mark.

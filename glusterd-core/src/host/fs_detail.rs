@@ -29,6 +29,9 @@ pub struct FsDetail {
     pub mount_options: String,
     /// Empty where the file system tells none; `N/A` where it has none.
     pub inode_size: String,
+    /// `f_fsid` of statvfs.
+    #[serde(default)]
+    pub fsid: u64,
 }
 
 /// Looks at file systems, at each path one at a time: a disk that hangs holds one thread, however many ask.
@@ -64,6 +67,7 @@ fn fs_detail(path: &str) -> io::Result<FsDetail> {
         device: mount.device,
         fs_name: mount.fs_name,
         mount_options: mount.options,
+        fsid: space.f_fsid,
     })
 }
 

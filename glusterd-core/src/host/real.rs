@@ -2,12 +2,12 @@
 
 use super::brick_dir::{
     BrickPlace, BrickReady, MarkBrick, PrepareBrick, StartBrick, VolumeIdCheck, check, check_start,
-    check_volume_id, mark, mount_dir, mount_root, reason, unmark,
+    check_volume_id, mark, place, reason, unmark,
 };
 use super::event::{EVENTS_PORT, RejectionPace};
 use super::files::{self, blocking};
-use super::former_files::{forget_vouching, former_file};
-use super::fs::{BrickFs, RealFs};
+use super::former_files::forget_vouching;
+use super::fs::RealFs;
 use super::fs_detail::FsLooks;
 use super::hooks::{SCRIPT_BOUND, scripts};
 use super::process;
@@ -390,17 +390,6 @@ impl Host for RealHost {
     fn snapshot_drivers(&self) -> Vec<Arc<dyn SnapshotDriver>> {
         super::snapshot::drivers()
     }
-}
-
-fn place(path: &str) -> io::Result<BrickPlace> {
-    let root = mount_root(&RealFs, path)?;
-    Ok(BrickPlace {
-        real_path: files::real_path(path)?,
-        mount_dir: mount_dir(path, &root),
-        fsid: RealFs.fsid(path)?,
-        warning: None,
-        former_file: former_file(path),
-    })
 }
 
 #[cfg(test)]

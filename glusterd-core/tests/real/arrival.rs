@@ -70,6 +70,48 @@ fn a_pool_of_stock_comes_over_at_once() {
     assert_eq!(field.must(3, "system:: uuid get"), uuid);
 }
 
+/// Stock's files name the file systems of the node's own bricks alone. Those of node 3 name none, as of an old pool.
+#[test]
+fn a_volume_keeps_its_size() {
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    start_stock(&field);
+    for node in NODES {
+        let disks = "for disk in a b; do mkdir /srv/b/$disk && mount -t tmpfs -o size=100M disk /srv/b/$disk || exit; done";
+        assert_eq!(field.node(node).sh(disks).exit, 0);
+    }
+    field.must(1, "volume create v node{1..3}:/srv/b/{a/1,b/1,b/2} force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let has_its_size = |when: &str| {
+        for node in NODES {
+            let counts = format!(
+                "grep -h shared-brick-count /var/lib/glusterd/vols/v/v.node{node}.* | tr -dc 0-9"
+            );
+            assert_eq!(field.node(node).sh(&counts).out, "122", "node{node} {when}");
+        }
+        let size = field.client.sh("df -m --output=size /mnt/m | tail -n 1 | tr -dc 0-9").out;
+        assert_eq!(size, "600", "{when}");
+    };
+    let exchange = |mark: &str| {
+        for node in NODES {
+            field.node(node).end("TERM");
+            field.start(node);
+        }
+        field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+        for node in NODES {
+            field.must(node, &format!("volume set v user.mark {mark}"));
+        }
+        has_its_size(mark);
+    };
+    field.until("all bricks count", SETTLE, |field| {
+        field.client.sh("df -m /mnt/m").out.contains(" 600 ")
+    });
+    let forget = "sed -i s/^brick-fsid=.*/brick-fsid=0/ /var/lib/glusterd/vols/v/bricks/*";
+    assert_eq!(field.node(3).sh(forget).exit, 0);
+    exchange("taken-over");
+    exchange("restarted");
+}
+
 /// The first of them finds stock's beside it, which know nothing of it.
 #[test]
 fn a_pool_of_stock_comes_over_node_by_node() {

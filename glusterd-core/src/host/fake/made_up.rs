@@ -29,6 +29,7 @@ pub(super) fn brick_port(process: &Process) -> Option<u16> {
 
 pub(super) fn fs_detail() -> FsDetail {
     FsDetail {
+        fsid: 0,
         total: 2 << 30,
         free: 1 << 30,
         block_size: 4096,
