@@ -304,7 +304,7 @@ fn volume() -> Volume {
         restored_from_snap: Default::default(),
         snapshot: None,
         start_epoch: 0,
-        forced_at: None,
+        forced_at: Vec::new(),
         task: None,
         sessions: vec![],
     }

@@ -4,7 +4,7 @@
 
 use super::common::PoolStatus;
 use crate::host::FragmentVersions;
-use crate::model::{Brick, Kind, NodeId, Refusal, Volume};
+use crate::model::{Brick, Kind, Layout, NodeId, Refusal, Volume};
 use crate::ops::{FindUnhealed, GetFragmentVersions, GetStatus, PlanContext};
 use std::time::Duration;
 use uuid::Uuid;
@@ -32,30 +32,31 @@ pub async fn refuse_last_copies(
     if handovers.is_empty() {
         return Ok(());
     }
-    let has_brick = |node: &NodeId| volume.bricks.iter().any(|brick| brick.node == *node);
-    let nodes = cx.alive().into_iter().filter(has_brick).collect();
-    let asked = GetStatus { volume: volume.name.to_string(), detail: false };
-    let status = PoolStatus::of(cx.ask_all(nodes, asked).await);
+    let status = status_of(cx, volume).await;
     for Handover { leaving, staying } in &handovers {
         let Some(runs) = status.is_online(leaving) else { continue };
         if volume.is_started() && !runs {
             continue;
         }
-        let others: Vec<String> = staying.iter().map(|brick| brick.spec().to_string()).collect();
-        let others = others.join(", ");
         if runs && staying.iter().all(|brick| status.is_online(brick) != Some(true)) {
             let why = format!(
-                "is the only copy that is known to run. These are down, or their glusterd is: {others}"
+                "is the only copy that is known to run. These are down, or their glusterd is: {}",
+                specs(staying)
             );
             return Err(refusal(volume, leaving, &why));
         }
-        let ids = staying.iter().map(|brick| brick.id.clone()).collect();
+        // A copy that is down serves nobody, and may never return.
+        let serves = |brick: &&&Brick| !runs || status.is_online(brick) == Some(true);
+        let serving: Vec<&Brick> = staying.iter().filter(serves).copied().collect();
+        let ids = serving.iter().map(|brick| brick.id.clone()).collect();
         let asked = FindUnhealed { path: leaving.path.clone(), ids };
         match cx.ask(leaving.node, asked).await {
             Ok(None) => {}
             Ok(Some(gfid)) => {
-                let why =
-                    format!("has files that are not healed on {others} yet, as <gfid:{gfid}>");
+                let why = format!(
+                    "has files that are not healed on {} yet, as <gfid:{gfid}>",
+                    specs(&serving)
+                );
                 return Err(refusal(volume, leaving, &why));
             }
             Err(error) => {
@@ -70,24 +71,23 @@ pub async fn refuse_last_copies(
 /// The same for the brick at position `at` of a dispersed volume. Of one that is down nothing is known, and it may leave.
 ///
 /// # Errors
-/// It has fragments of a file of which the others that answer have too few. Healing would delete those.
+/// It has fragments of a file of which the others that run have too few. Healing would delete those.
 pub async fn refuse_needed_fragments(
     cx: &PlanContext<'_>,
     volume: &Volume,
     at: usize,
 ) -> Result<(), Refusal> {
     let (layout, leaving) = (&volume.layout, &volume.bricks[at]);
-    if layout.kind != Kind::Disperse || !cx.alive().contains(&leaving.node) {
+    if layout.kind != Kind::Disperse {
         return Ok(());
     }
-    let asked = GetStatus { volume: volume.name.to_string(), detail: false };
-    if PoolStatus::of(cx.ask_all(vec![leaving.node], asked).await).is_online(leaving) != Some(true)
-    {
+    let status = status_of(cx, volume).await;
+    let runs = |brick: &Brick| status.is_online(brick) == Some(true);
+    if !runs(leaving) {
         return Ok(());
     }
     let set = volume.bricks.iter().skip(at / layout.leaf() * layout.leaf()).take(layout.leaf());
-    let staying: Vec<&Brick> =
-        set.filter(|it| it.id != leaving.id && cx.alive().contains(&it.node)).collect();
+    let staying: Vec<&Brick> = set.filter(|it| it.id != leaving.id && runs(it)).collect();
     let ask = |brick: &Brick, gfids| {
         (brick.node, GetFragmentVersions { path: brick.path.clone(), gfids })
     };
@@ -104,11 +104,7 @@ pub async fn refuse_needed_fragments(
         let asked = staying.iter().map(|brick| ask(brick, Some(own.keys().copied().collect())));
         let answers = cx.ask_each(asked.collect()).await;
         let others: Vec<_> = answers.into_iter().filter_map(|(_, answer)| answer.ok()).collect();
-        let needed = needed_fragments(
-            &own,
-            &others,
-            layout.disperse.saturating_sub(layout.redundancy) as usize,
-        );
+        let needed = needed_fragments(&own, &others, layout);
         if needed.is_empty() {
             return Ok(());
         }
@@ -123,16 +119,26 @@ pub async fn refuse_needed_fragments(
     Err(refusal(volume, leaving, &why))
 }
 
-/// The files that can be put together with `own`, and not without. That takes `count` fragments.
+/// The files of which `others`, the bricks of the set that run and answer, have too few fragments like those in `own`; but
+/// not those that no brick which is down could make whole.
 fn needed_fragments(
     own: &FragmentVersions,
     others: &[FragmentVersions],
-    count: usize,
+    layout: &Layout,
 ) -> Vec<Uuid> {
+    let enough = layout.disperse.saturating_sub(layout.redundancy) as usize;
     let is_needed = |(gfid, version): &(&Uuid, &String)| {
-        others.iter().filter(|other| other.get(gfid) == Some(version)).count() + 1 == count
+        let alike = others.iter().filter(|other| other.get(gfid) == Some(version)).count();
+        alike < enough && others.len() - alike <= layout.redundancy as usize
     };
     own.iter().filter(is_needed).map(|(gfid, _)| *gfid).collect()
+}
+
+async fn status_of(cx: &PlanContext<'_>, volume: &Volume) -> PoolStatus {
+    let has_brick = |node: &NodeId| volume.bricks.iter().any(|brick| brick.node == *node);
+    let nodes = cx.alive().into_iter().filter(has_brick).collect();
+    let asked = GetStatus { volume: volume.name.to_string(), detail: false };
+    PoolStatus::of(cx.ask_all(nodes, asked).await)
 }
 
 /// Whole sets that leave hand nothing over.
@@ -148,6 +154,10 @@ fn handovers<'a>(volume: &'a Volume, positions: &[usize]) -> Vec<Handover<'a>> {
     };
     let all = positions.iter().copied().filter(has_data).map(handover);
     all.filter(|handover| !handover.staying.is_empty()).collect()
+}
+
+fn specs(bricks: &[&Brick]) -> String {
+    bricks.iter().map(|brick| brick.spec().to_string()).collect::<Vec<_>>().join(", ")
 }
 
 fn refusal(volume: &Volume, leaving: &Brick, why: &str) -> Refusal {
@@ -169,19 +179,25 @@ mod tests {
             "" => FragmentVersions::new(),
             _ => [(Uuid::nil(), version.to_owned())].into(),
         };
-        let check = |others: &[&str], count, want: bool| {
+        let check = |others: &[&str], redundancy: u32, want: bool| {
+            let layout = Layout { disperse: 3 * redundancy, redundancy, ..Layout::DISTRIBUTE };
             let versions: Vec<_> = others.iter().map(|version| brick(version)).collect();
             assert_eq!(
-                needed_fragments(&brick("2"), &versions, count).len() == 1,
+                needed_fragments(&brick("2"), &versions, &layout).len() == 1,
                 want,
                 "{others:?}"
             );
         };
-        check(&["2", "2"], 2, false);
-        check(&["2", "1"], 2, true);
-        check(&["2", ""], 2, true);
-        check(&["3", "3"], 2, false);
-        check(&["2", "2", "2", "2", "1"], 4, false);
-        check(&["2", "2", "2", "", "1"], 4, true);
+        check(&["2", "2"], 1, false);
+        check(&["2", "1"], 1, true);
+        check(&["2", ""], 1, true);
+        check(&["3", "3"], 1, false);
+        check(&["", ""], 1, false);
+        check(&["2", "2", "2", "2", "1"], 2, false);
+        check(&["2", "2", "2", "", "1"], 2, true);
+        // One brick is down.
+        check(&["2", "2", "2", "2"], 2, false);
+        check(&["2", "2", "2", "1"], 2, true);
+        check(&["2", "2", "1", "1"], 2, true);
     }
 }

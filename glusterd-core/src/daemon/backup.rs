@@ -108,7 +108,7 @@ pub fn count_as_newer<'a>(
         let status = if known.is_started() { known.status } else { saved.status };
         let start_epoch = saved.start_epoch.max(u64::from(known.is_started()));
         let version = newer(saved.version.max(known.version));
-        let volume = Volume { version, status, start_epoch, forced_at: None, ..saved };
+        let volume = Volume { version, status, start_epoch, forced_at: Vec::new(), ..saved };
         records.values.insert(key, encode_volume(&volume, swept).into());
     }
     kept

@@ -228,7 +228,7 @@ pub(super) fn as_service(
     };
     let mut volume = Volume::clone(there);
     volume.version = volume.version.max(files.version) + 1;
-    volume.forced_at = None;
+    volume.accept_version(files.version);
     start_anew(&mut volume);
     Some(Edit::TakeVolume(Box::new(volume), files))
 }

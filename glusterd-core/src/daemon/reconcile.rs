@@ -116,6 +116,8 @@ pub fn taken_volume(files: &Volume, there: Option<&Volume>) -> Volume {
         volume.version = there.version + 1;
     }
     volume.start_epoch = there.start_epoch;
+    volume.forced_at.clone_from(&there.forced_at);
+    volume.accept_version(files.version);
     for brick in &mut volume.bricks {
         let known = there.bricks.iter().find(|known| known.reference() == brick.reference());
         brick.resets = known.map_or(0, |known| known.resets);

@@ -99,6 +99,10 @@ impl From<ThinArbiter> for (String, String) {
 /// Changes of a volume that other nodes may have seen, and one has missed while it was away.
 pub const MISSED_VERSIONS_MAX: u32 = 1000;
 
+fn is_left_out(version: u32, forced_at: u32) -> bool {
+    version > forced_at && version - forced_at < MISSED_VERSIONS_MAX
+}
+
 /// A volume as it is stored.
 #[derive(Serialize, Deserialize)]
 pub struct SweptVolume<V> {
@@ -126,9 +130,9 @@ pub struct Volume {
     pub credentials: Credentials,
     /// `version` of the info file: grows by one at every change.
     pub version: u32,
-    /// Its version when the built-in store was forced to go on without other nodes; see [`Volume::note_forced_quorum`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub forced_at: Option<u32>,
+    /// Its version each time that the built-in store was forced to go on without other nodes; see [`Volume::note_forced_quorum`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub forced_at: Vec<u32>,
     pub op_version: u32,
     pub client_op_version: u32,
     /// Times quota was enabled.
@@ -175,7 +179,7 @@ impl Volume {
             restored_from_snap: Uuid::nil(),
             snapshot: None,
             start_epoch: 0,
-            forced_at: None,
+            forced_at: Vec::new(),
             task: None,
             sessions: Vec::new(),
         }
@@ -191,14 +195,18 @@ impl Volume {
 
     /// Leaves out the versions that nodes beyond a forced quorum may have given to their own changes.
     pub fn note_forced_quorum(&mut self) {
-        self.forced_at = Some(self.version);
+        self.forced_at.push(self.version);
         self.version = self.version.saturating_add(MISSED_VERSIONS_MAX);
     }
 
     /// Whether a node that knows the volume in `version` has changes that this state lacks.
     pub fn lacks(&self, version: u32) -> bool {
-        let left_out = |at: u32| version > at && version - at < MISSED_VERSIONS_MAX;
-        version > self.version || self.forced_at.is_some_and(left_out)
+        version > self.version || self.forced_at.iter().any(|at| is_left_out(version, *at))
+    }
+
+    /// Somebody has decided between this state and one of `version`. Nodes beyond other forced quorums still have to ask.
+    pub fn accept_version(&mut self, version: u32) {
+        self.forced_at.retain(|at| !is_left_out(version, *at));
     }
 
     /// A thin arbiter decides between two copies. With any other number clients would take a brick for it, or it for a

@@ -194,6 +194,14 @@ mod tests {
         check(forced(4), Some(5));
         check(forced(5), Some(1012));
         check(forced(6), Some(1013));
+        let mut twice = at_version(4);
+        twice.note_forced_quorum();
+        twice.note_forced_quorum();
+        check(seen(vec![twice.clone()]), Some(5));
+        twice.accept_version(1005);
+        check(seen(vec![twice.clone()]), Some(5));
+        twice.accept_version(6);
+        check(seen(vec![twice]), Some(2004));
     }
 
     /// What removes bricks may come before whoever acts on the view.

@@ -351,7 +351,7 @@ mod tests {
             restored_from_snap: Uuid::nil(),
             snapshot: None,
             start_epoch: 1,
-            forced_at: None,
+            forced_at: Vec::new(),
             task: None,
             sessions: vec![],
         }

@@ -47,7 +47,7 @@ fn volume() -> Volume {
             parent: sample::name("p"),
         }),
         start_epoch: 9,
-        forced_at: None,
+        forced_at: Vec::new(),
         task: Some(Task {
             id,
             kind: TaskKind::FixLayout,

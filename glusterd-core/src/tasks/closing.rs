@@ -144,7 +144,7 @@ mod tests {
             restored_from_snap: Uuid::nil(),
             snapshot: None,
             start_epoch: 1,
-            forced_at: None,
+            forced_at: Vec::new(),
             task: Some(task),
             quota: Default::default(),
             sessions: vec![],

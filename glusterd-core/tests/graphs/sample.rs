@@ -74,7 +74,7 @@ pub fn volume(layout: Layout, subvolumes: usize) -> Volume {
         restored_from_snap: Uuid::nil(),
         snapshot: None,
         start_epoch: 1,
-        forced_at: None,
+        forced_at: Vec::new(),
         task: None,
         sessions: vec![],
     };

@@ -304,6 +304,31 @@ fn a_brick_with_fragments_that_are_needed_stays() {
     writer.end(&field.client);
 }
 
+/// Of each set one brick is behind and another one is down: the one that is to leave serves what the first lacks.
+#[test]
+fn a_brick_that_is_down_stands_in_for_none() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    let kinds = [
+        ("e", "disperse 6 redundancy 2 node{1..3}:/srv/b/e{,2}", "has fragments without which"),
+        ("r", "replica 3 node{1..3}:/srv/b/r", "not healed on node2:/srv/b/r yet"),
+    ];
+    for (name, bricks, why) in kinds {
+        field.must(1, &format!("volume create {name} {bricks} force"));
+        field.must(1, &format!("volume start {name}"));
+        field.must(1, &format!("volume heal {name} disable"));
+        field.mount(name);
+        field.must(1, &format!("volume reset-brick {name} node2:/srv/b/{name} start"));
+        assert_eq!(field.client.sh("echo new > /mnt/m/f && umount /mnt/m").exit, 0);
+        field.must(1, &format!("volume start {name} force"));
+        field.must(1, &format!("volume reset-brick {name} node3:/srv/b/{name} start"));
+        let replace = format!(
+            "volume replace-brick {name} node1:/srv/b/{name} node1:/srv/b/new{name} commit force"
+        );
+        let done = field.gluster(1, &replace);
+        assert!(done.exit != 0 && done.err.contains(why), "{done:?}");
+    }
+}
+
 /// The usual way to move a volume. A new copy is marked at the root of the others alone, which is a folder.
 #[test]
 fn bricks_leave_when_their_new_copy_is_healed() {

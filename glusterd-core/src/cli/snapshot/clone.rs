@@ -85,7 +85,7 @@ impl Operation for CloneSnapshot {
             restored_from_snap: snapshot.id,
             snapshot: None,
             start_epoch: 0,
-            forced_at: None,
+            forced_at: Vec::new(),
             task: None,
             ..(**source).clone()
         };

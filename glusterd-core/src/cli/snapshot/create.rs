@@ -134,7 +134,7 @@ fn snapshot_volume(cx: &PlanContext<'_>, of: SnapshotOf, volume: &Volume, id: Vo
         restored_from_snap: Default::default(),
         snapshot: Some(of),
         start_epoch: 1,
-        forced_at: None,
+        forced_at: Vec::new(),
         task: None,
         sessions: Vec::new(),
         ..volume.clone()

@@ -32,6 +32,7 @@ fn restored(volume: &Volume, snapshot: &VolumeSnapshot) -> Volume {
         status: volume.status,
         version: volume.version + 1,
         start_epoch: volume.start_epoch,
+        forced_at: volume.forced_at.clone(),
         options,
         restored_from_snap: snapshot.id,
         snapshot: None,
