@@ -154,6 +154,11 @@ impl Operation for Stats {
 
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let numberless = cx.view.op_version() < NUMBERED_SINCE;
-        self.plan(cx, reply).await.map_err(|no| if numberless { no.with_errno(0) } else { no })
+        let planned = self.plan(cx, reply).await;
+        if planned.is_err() && self.form == StatsForm::Info {
+            // Without it the CLI prints no XML.
+            reply.set_int("count", 0u64);
+        }
+        planned.map_err(|no| if numberless { no.with_errno(0) } else { no })
     }
 }

@@ -125,6 +125,7 @@ pub const SCRIPT: &[&str] = &[
     "volume heal r3 enable",
     // others
     "volume profile d1 info",
+    "volume profile d1 info --xml",
     "volume profile d1 start",
     "volume profile d1 start",
     "volume profile d1 stop",
