@@ -105,20 +105,19 @@ pub(super) fn sweep(dir: &Path, keep: &Names, ours: impl Fn(&str) -> bool) -> io
     Ok(any)
 }
 
-/// Moves a folder to `grave` and removes it there. Gone already is fine.
-pub(super) fn bury(dir: &Path, grave: &Path) -> io::Result<()> {
+/// Moves a folder to `target` in the trash, where [`clear`] removes it. Gone already is fine.
+pub(super) fn move_to_trash(dir: &Path, target: &Path) -> io::Result<()> {
     if fs::symlink_metadata(dir).is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
         return Ok(());
     }
-    make(grave.parent().unwrap_or(grave))?;
-    if fs::symlink_metadata(grave).is_ok() {
-        fs::remove_dir_all(grave)?;
+    make(target.parent().unwrap_or(target))?;
+    if fs::symlink_metadata(target).is_ok() {
+        fs::remove_dir_all(target)?;
     }
-    fs::rename(dir, grave)?;
-    fs::remove_dir_all(grave)
+    fs::rename(dir, target)
 }
 
-/// Removes everything that an interrupted [`bury`] left.
+/// Removes everything that [`move_to_trash`] has put there, also before a crash.
 pub(super) fn clear(trash: &Path) -> io::Result<()> {
     for name in names(trash).iter().filter(|name| name.ends_with(".deleted")) {
         fs::remove_dir_all(trash.join(name))?;

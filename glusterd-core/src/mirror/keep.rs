@@ -7,6 +7,7 @@ use crate::model::{NodeId, Volume, VolumeId, VolumeName};
 use crate::store::View;
 use std::collections::BTreeSet;
 use std::fs;
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use uuid::Uuid;
 
@@ -132,18 +133,23 @@ impl Mirror {
         }
     }
 
-    /// Out of sight by one rename, then gone; what a crash left in the trash goes too. Whether
-    /// there is no such folder any more.
+    /// Removes the folders of deleted volumes and snapshots. No command waits for it: it was half of a delete's time.
+    pub(super) fn empty_trash(&self) -> io::Result<()> {
+        // Whoever moves a folder there holds this lock.
+        let _nothing_is_moved = self.note.lock();
+        disk::clear(&self.work.join(TRASH))
+    }
+
+    /// Moves the volume's folder to the trash. Whether there is no such folder any more.
     fn discard(&self, name: &VolumeName, report: &mut Report) -> bool {
         let dir = self.folder(name);
         let id = self.id_in_folder(name);
         let trash = self.work.join(TRASH);
-        let grave = trash.join(format!("{}.deleted", id.as_deref().unwrap_or(name.as_str())));
-        let gone = report.note(&dir, disk::bury(&dir, &grave)).is_some();
+        let target = trash.join(format!("{}.deleted", id.as_deref().unwrap_or(name.as_str())));
+        let gone = report.note(&dir, disk::move_to_trash(&dir, &target)).is_some();
         if gone {
             report.volumes.insert(name.clone());
         }
-        report.note(&trash, disk::clear(&trash));
         gone
     }
 }

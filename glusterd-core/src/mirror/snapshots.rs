@@ -98,8 +98,8 @@ impl Mirror {
     /// Whether there is no such folder any more.
     fn discard_snapshot(&self, name: &SnapshotName, report: &mut Report) -> bool {
         let dir = self.snapshot_folder(name);
-        let grave = self.work.join("trash").join(format!("snap-{name}.deleted"));
-        report.note(&dir, disk::bury(&dir, &grave)).is_some()
+        let target = self.work.join("trash").join(format!("snap-{name}.deleted"));
+        report.note(&dir, disk::move_to_trash(&dir, &target)).is_some()
     }
 }
 

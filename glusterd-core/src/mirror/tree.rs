@@ -200,10 +200,10 @@ impl Mirror {
     }
 
     /// Flushes what a start depends on: each file, then each folder once. No other file of the file
-    /// system, which may hold bricks as well.
+    /// system, which may hold bricks as well. Then empties the trash.
     ///
     /// # Errors
-    /// As fsync(2).
+    /// As fsync(2) and unlink(2).
     pub fn sync(&self) -> io::Result<()> {
         let files = std::mem::take(&mut *self.unsynced.lock());
         let mut folders = BTreeSet::new();
@@ -213,7 +213,8 @@ impl Mirror {
                 file.ancestors().skip(1).take_while(|folder| folder.starts_with(&self.work));
             folders.extend(above.map(Path::to_owned));
         }
-        folders.iter().try_for_each(|folder| disk::sync(folder))
+        folders.iter().try_for_each(|folder| disk::sync(folder))?;
+        self.empty_trash()
     }
 
     /// Writes a file that a start depends on.

@@ -190,7 +190,7 @@ impl Converger {
             this.flushing.store(false, Ordering::Relaxed);
             let mirror = this.mirror.clone();
             if let Ok(Err(error)) = tokio::task::spawn_blocking(move || mirror.sync()).await {
-                tracing::warn!(%error, "files are not flushed to the disk");
+                tracing::warn!(%error, "files are not flushed to the disk, or not removed from the trash");
             }
         });
     }

@@ -151,6 +151,7 @@ fn what_is_gone_from_the_image_goes_from_the_tree_and_nothing_else_does() {
     let report = mirror.apply(Some(&view), &later, |_| Observed::default());
     assert_eq!(report.damage, []);
     assert_eq!(report.services.len(), 3);
+    mirror.sync().unwrap();
     let left = files(dir.path());
     let left: Vec<_> = left.keys().map(String::as_str).collect();
     assert_eq!(
@@ -176,6 +177,7 @@ fn a_restart_finishes_a_delete() {
     Arc::make_mut(&mut later.volumes).remove(&name);
     mirror.apply(None, &later, |_| Observed::default());
     assert!(!dir.path().join("vols").join(name.as_str()).exists());
+    mirror.sync().unwrap();
     assert_eq!(fs::read_dir(dir.path().join("trash")).unwrap().count(), 0);
 }
 
