@@ -61,7 +61,8 @@ impl Voting {
         if in_place.is_none() && !note.markers.is_empty() && !note.copied {
             tracing::warn!(
                 dir = %dir.display(),
-                "the store's folder is a copy (restored or moved): it may lack the latest changes"
+                "the store's folder is a copy (restored or moved): it may lack the latest changes. If this \
+                 node's bricks were set back too, they are not healed by themselves: see 'A node was restored' in the documentation"
             );
             note.copied = true;
         }

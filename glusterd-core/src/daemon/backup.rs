@@ -3,21 +3,22 @@
 //! Pure. Nodes keep a volume as they know it when the store has an earlier state of it (docs/decisions/0065), since
 //! nobody may have wanted that. Here somebody does: the backup's volumes get versions that no node has seen. But nobody
 //! wants bricks to end that clients use: a started volume stays started, one that has other bricks by now stays as it
-//! is, and so does one that the backup does not have. See docs/decisions/0081.
+//! is, and so does one that the backup does not have. Nor do the bricks' contents go back, so that all stays which tells of
+//! them. A node that knows of later changes than the restoring one asks about them. See docs/decisions/0081.
 
 use super::reconcile::taken_volume;
 use crate::model::{
-    Brick, Global, HostRename, MISSED_VERSIONS_MAX, Peer, SnapshotName, Volume, VolumeName,
-    VolumeSnapshot,
+    Brick, Global, HostRename, OptionList, Peer, SnapshotName, Volume, VolumeName, VolumeSnapshot,
 };
-use crate::options::rename_master;
+use crate::options::{is_bound_to_data, rename_master};
 use crate::store::keys::{CONFIG, RecordKind};
 use crate::store::records::{self, decode_volume, encode_volume};
 use crate::store::transfer::Records;
 use crate::store::{Pool, View};
 use coord_api::Key;
-use std::collections::BTreeSet;
+use serde::Serialize;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Bricks keep the host names that they have got since the backup: the former ones may lead nowhere by now, and clients
@@ -87,37 +88,143 @@ fn rename_node(saved: &mut Records, rename: &HostRename) {
     }
 }
 
-/// `known`: the volumes as this node last acted on them. Returns those that stay as they are.
-pub fn count_as_newer<'a>(
+/// What [`count_as_newer`] has made of the backup's volumes.
+#[derive(Debug, Default)]
+pub struct RestoredVolumes {
+    /// They have other bricks by now, and stay as they are.
+    pub kept: BTreeSet<VolumeName>,
+    pub options: Vec<OptionDifference>,
+    /// A removal of bricks was open, and nothing says that it still is.
+    pub stopped_removals: Vec<VolumeName>,
+}
+
+/// An option that the backup has otherwise than the pool had it; `None`: it is not set.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+pub struct OptionDifference {
+    /// `all` for an option of the pool.
+    pub volume: String,
+    pub key: String,
+    pub before: Option<String>,
+    pub backup: Option<String>,
+    /// Whether the value of before still counts.
+    pub stays: bool,
+}
+
+/// `known`: the volumes as this node last acted on them.
+pub fn count_as_newer(
     records: &mut Records,
-    known: impl Iterator<Item = &'a Arc<Volume>>,
-) -> BTreeSet<VolumeName> {
-    let mut kept = BTreeSet::new();
-    for known in known {
-        let key = records.pool.volume(&known.name).name().to_owned();
-        // A record of a newer glusterd cannot be read, and stays as it is.
-        let saved = records.values.get(&key).and_then(|value| decode_volume(value).ok());
-        let Some((saved, swept)) = saved.filter(|(saved, _)| saved.id == known.id) else {
-            continue;
+    known: &BTreeMap<VolumeName, Arc<Volume>>,
+) -> RestoredVolumes {
+    let mut done = RestoredVolumes::default();
+    for (saved, swept) in volumes(records) {
+        let name = saved.name.clone();
+        let mut volume = match known.get(&name).filter(|known| known.id == saved.id) {
+            Some(known) if known.version >= saved.version && !has_same_bricks(&saved, known) => {
+                keep(records, known, Some(&saved));
+                done.kept.insert(name);
+                continue;
+            }
+            Some(known) if known.version >= saved.version => {
+                done.options.extend(differences(name.as_str(), &known.options, &saved.options));
+                with_options_of(&saved, known)
+            }
+            None if saved.open_removal().is_none() => continue,
+            // The node's files are older than the backup, or lost. The leaving bricks may have got files again since.
+            known => {
+                done.stopped_removals.extend(saved.open_removal().map(|_| name.clone()));
+                let mut volume = saved;
+                volume.stop_removal();
+                known.into_iter().for_each(|known| stay_started(&mut volume, known));
+                volume
+            }
         };
-        if !has_same_bricks(&saved, known) {
-            keep(records, known, Some(&saved));
-            kept.insert(known.name.clone());
-            continue;
-        }
-        let status = if known.is_started() { known.status } else { saved.status };
-        let start_epoch = saved.start_epoch.max(u64::from(known.is_started()));
-        let version = newer(saved.version.max(known.version));
-        let volume = Volume { version, status, start_epoch, forced_at: Vec::new(), ..saved };
+        volume.note_forced_quorum();
+        let key = records.pool.volume(&name).name().to_owned();
         records.values.insert(key, encode_volume(&volume, swept).into());
     }
-    kept
+    done
+}
+
+/// The volume as it is, with the options of the backup. Its task, limits of quota and replication sessions tell how things
+/// are on the bricks, which no restore sets back.
+fn with_options_of(saved: &Volume, known: &Volume) -> Volume {
+    let mut volume = taken_volume(known, Some(saved));
+    (volume.version, volume.status) = (known.version, saved.status);
+    stay_started(&mut volume, known);
+    volume.op_version = volume.op_version.max(saved.op_version);
+    volume.client_op_version = volume.client_op_version.max(saved.client_op_version);
+    volume.options = saved.options.clone();
+    for it in differences(known.name.as_str(), &known.options, &saved.options) {
+        match it.before {
+            _ if !it.stays => {}
+            Some(value) => volume.options.set(it.key, value),
+            None => drop(volume.options.remove(&it.key)),
+        }
+    }
+    volume
+}
+
+fn stay_started(volume: &mut Volume, known: &Volume) {
+    if known.is_started() {
+        (volume.status, volume.start_epoch) = (known.status, volume.start_epoch.max(1));
+    }
+}
+
+fn differences(volume: &str, before: &OptionList, backup: &OptionList) -> Vec<OptionDifference> {
+    let keys: BTreeSet<&str> = before.iter().chain(backup.iter()).map(|(key, _)| key).collect();
+    let differing = keys.into_iter().filter(|key| before.value(key) != backup.value(key));
+    let difference = |key: &str| OptionDifference {
+        volume: volume.to_owned(),
+        key: key.to_owned(),
+        before: before.value(key).map(str::to_owned),
+        backup: backup.value(key).map(str::to_owned),
+        stays: is_bound_to_data(key),
+    };
+    differing.map(difference).collect()
+}
+
+/// The pool's options of the backup count as newer than `known`. Returns those that differ.
+pub fn count_pool_options_as_newer(records: &mut Records, known: &Global) -> Vec<OptionDifference> {
+    let Some(saved) = global(records).filter(|saved| saved.version < known.version) else {
+        return Vec::new();
+    };
+    let found = differences("all", &known.options, &saved.options);
+    let newer = Global { version: known.version.saturating_add(1), ..saved };
+    records.values.insert(records.pool.global().name().to_owned(), records::encode(&newer).into());
+    found.into_iter().map(|it| OptionDifference { stays: false, ..it }).collect()
+}
+
+/// Nodes that are still beyond a quorum which was forced since the backup have to ask when they return. `replaced`: the
+/// records that the backup takes the place of.
+pub fn keep_forced_quorums(records: &mut Records, replaced: &Records) {
+    for (former, _) in volumes(replaced) {
+        let key = records.pool.volume(&former.name).name().to_owned();
+        let saved = records.values.get(&key).and_then(|value| decode_volume(value).ok());
+        let Some((mut volume, swept)) = saved.filter(|(saved, _)| saved.id == former.id) else {
+            continue;
+        };
+        let is_missing = |at: &&u32| **at < volume.version && !volume.forced_at.contains(at);
+        let missing: Vec<u32> = former.forced_at.iter().filter(is_missing).copied().collect();
+        if !missing.is_empty() {
+            volume.forced_at.extend(missing);
+            records.values.insert(key, encode_volume(&volume, swept).into());
+        }
+    }
+}
+
+/// With the sweeps that they hold. A record of a newer glusterd cannot be read, and is left out.
+fn volumes(records: &Records) -> Vec<(Volume, u64)> {
+    let volumes = records.values.iter().filter(|(name, _)| is_volume(records.pool, name));
+    volumes.filter_map(|(_, value)| decode_volume(value).ok()).collect()
+}
+
+fn global(records: &Records) -> Option<Global> {
+    records::decode(records.values.get(records.pool.global().name())?).ok()
 }
 
 /// Of the volumes that can be read.
 pub fn volume_names(records: &Records) -> impl Iterator<Item = VolumeName> {
-    let volumes = records.values.iter().filter(|(name, _)| is_volume(records.pool, name));
-    volumes.filter_map(|(_, value)| Some(decode_volume(value).ok()?.0.name))
+    volumes(records).into_iter().map(|(volume, _)| volume.name)
 }
 
 fn is_volume(pool: Pool, name: &str) -> bool {
@@ -177,16 +284,10 @@ pub fn keep_snapshots<'a>(
 
 fn keep(records: &mut Records, known: &Volume, saved: Option<&Volume>) {
     let pool = records.pool;
-    let global = records.values.get(pool.global().name());
-    let global = global.and_then(|value| records::decode::<Global>(value).ok());
-    let mut volume = taken_volume(known, saved);
-    volume.version = newer(volume.version);
-    let value = encode_volume(&volume, global.map_or(0, |global| global.swept));
+    let mut volume = Volume { version: known.version, ..taken_volume(known, saved) };
+    volume.note_forced_quorum();
+    let value = encode_volume(&volume, global(records).map_or(0, |global| global.swept));
     records.values.insert(pool.volume(&known.name).name().to_owned(), value.into());
-}
-
-fn newer(version: u32) -> u32 {
-    version.saturating_add(MISSED_VERSIONS_MAX)
 }
 
 /// The same ones in the same order: others have other data.
@@ -197,7 +298,7 @@ fn has_same_bricks(saved: &Volume, known: &Volume) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Status, VolumeId};
+    use crate::model::{DefragStatus, Status, Task, TaskKind, VolumeId};
     use crate::store::Pool;
     use crate::supervise::sample;
     use uuid::Uuid;
@@ -219,7 +320,7 @@ mod tests {
     fn check(saved: &Volume, known: Volume, want: (Status, &[&str], bool)) {
         let mut records = backup(&[saved]);
         let version = known.version.max(saved.version);
-        let kept = count_as_newer(&mut records, [&Arc::new(known)].into_iter());
+        let kept = count_as_newer(&mut records, &sample::view(vec![known]).volumes).kept;
         let (restored, _) = decode_volume(&records.values[&key("v")]).unwrap();
         assert!(restored.version > version, "{restored:?}");
         assert_eq!(restored.start_epoch > 0, restored.status != Status::Created);
@@ -275,13 +376,67 @@ mod tests {
         check(&saved, grown, (Status::Started, &["/b", "/c"], true));
     }
 
+    fn restored(saved: &Volume, known: &[&Volume]) -> (Volume, RestoredVolumes) {
+        let mut records = backup(&[saved]);
+        let files = sample::view(known.iter().copied().cloned().collect());
+        let done = count_as_newer(&mut records, &files.volumes);
+        (volumes(&records).remove(0).0, done)
+    }
+
+    #[test]
+    fn a_removal_comes_back_only_if_the_files_still_have_it() {
+        let mut saved = Volume { version: 3, ..sample::volume("v", &["/a", "/b"]) };
+        let plain = saved.clone();
+        saved.bricks[1].decommissioned = true;
+        saved.task = Some(Task {
+            id: Uuid::from_u128(5),
+            kind: TaskKind::RemoveBrick,
+            command: 5,
+            commit_hash: 0,
+            status: DefragStatus::Complete,
+            bricks: vec![saved.bricks[1].spec().to_string()],
+            over: false,
+        });
+        let check = |known: &[&Volume], want: (bool, usize)| {
+            let (volume, done) = restored(&saved, known);
+            assert_eq!((volume.open_removal().is_some(), done.stopped_removals.len()), want);
+            assert_eq!(volume.bricks[1].decommissioned, want.0);
+        };
+        check(&[&saved], (true, 0));
+        check(&[&Volume { version: 4, ..plain.clone() }], (false, 0));
+        check(&[&Volume { version: 2, ..plain }], (false, 1));
+        check(&[], (false, 1));
+    }
+
+    #[test]
+    fn files_that_are_older_than_the_backup_take_no_brick_away() {
+        let saved = Volume { version: 3, ..sample::volume("v", &["/a", "/b"]) };
+        let known = Volume { version: 2, ..sample::volume("v", &["/a"]) };
+        assert_eq!(restored(&saved, &[&known]).0.bricks, saved.bricks);
+    }
+
+    #[test]
+    fn nodes_that_know_more_than_the_restoring_one_ask() {
+        let saved = Volume { version: 3, ..sample::volume("v", &["/a"]) };
+        let mut forced = Volume { version: 5, ..saved.clone() };
+        forced.note_forced_quorum();
+        let mut records = backup(&[&saved]);
+        let known = Volume { forced_at: Vec::new(), ..forced.clone() };
+        count_as_newer(&mut records, &sample::view(vec![known]).volumes);
+        keep_forced_quorums(&mut records, &backup(&[&forced]));
+        let asks = |version| volumes(&records)[0].0.lacks(version);
+        let now = forced.version;
+        assert_eq!([3, 5, 6, now, now + 1].map(asks), [false, false, true, false, true]);
+    }
+
     #[test]
     fn volumes_that_the_backup_does_not_know_stay() {
         let (v, w) = (sample::volume("v", &["/b"]), sample::volume("w", &["/w"]));
         let another = Volume { id: VolumeId(Uuid::from_u128(99)), ..sample::volume("v", &["/n"]) };
         let known = [Arc::new(another), Arc::new(w)];
         let mut records = backup(&[&v]);
-        assert!(count_as_newer(&mut records, known.iter()).is_empty());
+        let by_name = known.iter().map(|it| (it.name.clone(), it.clone())).collect();
+        assert!(count_as_newer(&mut records, &by_name).kept.is_empty());
         assert_eq!(records, backup(&[&v]));
         let names = keep_others(&mut records, known.iter());
         assert!(names.iter().map(VolumeName::as_str).eq(["v", "w"]));

@@ -108,7 +108,7 @@ impl Comparison<'_> {
             (Verdict::Undecided, Some(Side::Files)) if now.is_some() => Verdict::Take,
             (Verdict::Undecided, Some(Side::Files)) => Verdict::Delete,
             (Verdict::Undecided, Some(Side::Service)) => {
-                found.edits.extend(now.and_then(|now| as_service(name, there, now)));
+                found.edits.extend(now.and_then(|now| as_service(name, there, files, now)));
                 return Ok(());
             }
             (verdict, _) => verdict,
@@ -221,12 +221,24 @@ fn went_apart((files, there): (&Arc<Volume>, &Arc<Volume>)) -> bool {
 pub(super) fn as_service(
     name: &VolumeName,
     there: Option<&Arc<Volume>>,
+    in_files: Option<&Arc<Volume>>,
     files: FileState,
 ) -> Option<Edit> {
     let Some(there) = there else {
         return Some(Edit::NoteDeleted(VolumeId(files.id), name.clone()));
     };
     let mut volume = Volume::clone(there);
+    let removal = |volume: &Arc<Volume>| volume.open_removal().map(|task| task.id);
+    // Its bricks may have got files again since: a commit would take these out of the volume.
+    if there.lacks(files.version)
+        && removal(there).is_some_and(|id| in_files.and_then(removal) != Some(id))
+    {
+        tracing::warn!(
+            volume = name.as_str(),
+            "a removal of bricks that has ended since is not taken up again"
+        );
+        volume.stop_removal();
+    }
     volume.version = volume.version.max(files.version) + 1;
     volume.accept_version(files.version);
     start_anew(&mut volume);

@@ -228,8 +228,9 @@ fn as_there(versioned: &VersionedView, files: &Loaded) -> Vec<Edit> {
         !both.is_some_and(|(here, there)| is_alike(here, there, op_version))
     };
     let states = files.states.iter().filter(differs);
-    let volumes =
-        states.filter_map(|(name, state)| as_service(name, view.volumes.get(name), *state));
+    let volumes = states.filter_map(|(name, state)| {
+        as_service(name, view.volumes.get(name), files.view.volumes.get(name), *state)
+    });
     let mut edits: Vec<Edit> = volumes.collect();
     let here = &files.view.global;
     if here.version > view.global.version {

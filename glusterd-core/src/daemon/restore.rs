@@ -2,7 +2,10 @@
 
 use super::address::stopped_store;
 use super::answer::CommandAnswer;
-use super::backup::{count_as_newer, keep_names, keep_others, keep_snapshots, volume_names};
+use super::backup::{
+    OptionDifference, RestoredVolumes, count_as_newer, count_pool_options_as_newer,
+    keep_forced_quorums, keep_names, keep_others, keep_snapshots, volume_names,
+};
 use super::dump_file::load;
 use super::force::nobody_has_gone_on;
 use super::machine::machine;
@@ -12,7 +15,8 @@ use crate::mirror::Mirror;
 use crate::model::{HostRename, NodeId, SnapshotName, VolumeName};
 use crate::store::transfer::Records;
 use crate::store::{Pool, PoolMembership};
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
+use coord_api::ErrorKind;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -51,6 +55,10 @@ impl Relocation {
         let kept = self.keep_what_runs(&mut records, is_own_pool).await?;
         let is_known = url == LOCAL && self.take_store_over(replace).await?;
         let service = self.open(url).await?;
+        // Records that cannot be read may be why the backup is needed.
+        if replace && let Ok(replaced) = Records::read(&*service.store, records.pool).await {
+            keep_forced_quorums(&mut records, &replaced);
+        }
         let changed = self.write(&service, &records, node, replace).await?;
         let there = service.generation(records.pool).await?;
         self.begin_generation(&service, records.pool, [there.is; 2]).await?;
@@ -69,13 +77,15 @@ impl Relocation {
         let (pool, kept_text) = (records.pool.0, kept.told());
         let snapshots: Vec<&str> = kept.snapshots.iter().map(SnapshotName::as_str).collect();
         let (renamed, returned, revived) = (&kept.renamed, &kept.returned, &kept.revived);
+        let (options, stopped) = (&kept.options, &kept.stopped_removals);
         let kept: Vec<&str> = kept.volumes.iter().map(VolumeName::as_str).collect();
         Ok(CommandAnswer {
             text: format!(
                 "pool {pool}: {count} records, {changed} of them written to {url}, compared: equal\n{kept_text}{next}"
             ),
             fields: json!({"pool": pool, "records": count, "written": changed, "to": url, "kept": kept,
-                "kept_snapshots": snapshots, "renamed": renamed, "returned": returned, "revived": revived, "next": next.trim_end()}),
+                "kept_snapshots": snapshots, "renamed": renamed, "returned": returned, "revived": revived,
+                "options": options, "stopped_removals": stopped, "next": next.trim_end()}),
         })
     }
 
@@ -89,7 +99,8 @@ impl Relocation {
         let mirror = Mirror::new(self.settings.workdir.clone(), None);
         let files = tokio::task::spawn_blocking(move || mirror.load(NodeId::fresh())).await?.view;
         let renamed = keep_names(records, &files);
-        let mut volumes = count_as_newer(records, files.volumes.values());
+        let RestoredVolumes { kept: mut volumes, mut options, stopped_removals } =
+            count_as_newer(records, &files.volumes);
         let mut snapshots = BTreeSet::new();
         if is_own_pool {
             volumes.extend(keep_others(records, files.volumes.values()));
@@ -103,8 +114,17 @@ impl Relocation {
             let gone = records.nodes().into_iter().filter(|(node, _)| has_gone(node));
             returned.extend(gone.filter_map(|(_, names)| names.into_iter().next()));
             revived.extend(volume_names(records).filter(|name| !files.volumes.contains_key(name)));
+            options.extend(count_pool_options_as_newer(records, &files.global));
         }
-        Ok(KeptAtRestore { volumes, snapshots, renamed, returned, revived })
+        Ok(KeptAtRestore {
+            volumes,
+            snapshots,
+            renamed,
+            returned,
+            revived,
+            options,
+            stopped_removals,
+        })
     }
 
     /// Another node would begin a pool of its own, and set the restored store aside.
@@ -151,12 +171,17 @@ impl Relocation {
         const STOPPED: &str =
             "a backup is restored while glusterd is stopped on all nodes of the pool";
         let config = stopped_store(&self.settings);
+        // A daemon has the folder, or other masters serve. Other errors are those of the disk.
+        let told = |error: coord_api::Error| match error.kind {
+            ErrorKind::Unavailable | ErrorKind::PermissionDenied => anyhow!(error).context(STOPPED),
+            _ => anyhow!(error).context(config.dir.display().to_string()),
+        };
         if replace {
             nobody_has_gone_on(&self.settings).await.context(STOPPED)?;
         }
-        let is_known = backend_local::is_known_to_others(&config).await.context(STOPPED)?;
+        let is_known = backend_local::is_known_to_others(&config).await.map_err(told)?;
         if is_known && replace {
-            backend_local::force_new_quorum(&config).await.context(STOPPED)?;
+            backend_local::force_new_quorum(&config).await.map_err(told)?;
         }
         Ok(is_known)
     }
@@ -171,6 +196,8 @@ struct KeptAtRestore {
     returned: Vec<String>,
     /// Volumes that were deleted since the backup, and are there again.
     revived: Vec<VolumeName>,
+    options: Vec<OptionDifference>,
+    stopped_removals: Vec<VolumeName>,
 }
 
 impl KeptAtRestore {
@@ -195,6 +222,24 @@ impl KeptAtRestore {
         let revived = self.revived.iter().map(|name| {
             format!("volume {name}: deleted since the backup, and there again; unless it is to come back, stop and delete it\n")
         });
-        volumes.chain(snapshots).chain(renamed).chain(returned).chain(revived).collect()
+        let stopped = self.stopped_removals.iter().map(|name| {
+            format!(
+                "volume {name}: bricks were being removed at the backup, and may have got files again since; the removal \
+                 is stopped, and 'gluster volume remove-brick {name} BRICK start' begins it anew\n"
+            )
+        });
+        let lines = volumes.chain(snapshots).chain(renamed).chain(returned).chain(revived);
+        lines.chain(stopped).chain(self.options.iter().map(told_option)).collect()
+    }
+}
+
+fn told_option(difference: &OptionDifference) -> String {
+    let OptionDifference { volume, key, before, backup, stays } = difference;
+    let [before, backup] = [before, backup].map(|value| value.as_deref().unwrap_or("unset"));
+    match stays {
+        true => format!(
+            "volume {volume}: {key} stays {before} (in the backup: {backup}), since its files or its clients depend on that\n"
+        ),
+        false => format!("volume {volume}: {key} was {before}, and is {backup} again\n"),
     }
 }

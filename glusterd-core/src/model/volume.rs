@@ -7,7 +7,7 @@ use super::option_list::OptionList;
 use super::quota::QuotaList;
 use super::replication::ReplicationSession;
 use super::snapshot_origin::SnapshotOf;
-use super::task::{Task, TaskKind};
+use super::task::{DefragStatus, Task, TaskKind};
 use serde::{Deserialize, Serialize};
 use serde_repr::{Deserialize_repr, Serialize_repr};
 use std::collections::BTreeSet;
@@ -193,7 +193,8 @@ impl Volume {
         self.bricks.iter().enumerate().filter(move |(_, brick)| brick.node == node)
     }
 
-    /// Leaves out the versions that nodes beyond a forced quorum may have given to their own changes.
+    /// Leaves out the versions that nodes beyond a forced quorum may have given to their own changes. A restore
+    /// forces one too.
     pub fn note_forced_quorum(&mut self) {
         self.forced_at.push(self.version);
         self.version = self.version.saturating_add(MISSED_VERSIONS_MAX);
@@ -226,6 +227,18 @@ impl Volume {
     /// Whether it is being replicated to another site, be it paused.
     pub fn is_replicating(&self) -> bool {
         self.sessions.iter().any(|session| session.state.is_active())
+    }
+
+    /// The task, if it is a removal of bricks that was neither committed nor stopped.
+    pub fn open_removal(&self) -> Option<&Task> {
+        self.task.as_ref().filter(|task| task.is_open_removal())
+    }
+
+    /// Ends an open removal as `remove-brick … stop` does: its bricks stay, and take files again.
+    pub fn stop_removal(&mut self) {
+        let Some(task) = self.task.as_mut().filter(|task| task.is_open_removal()) else { return };
+        (task.over, task.status) = (true, DefragStatus::Stopped);
+        self.bricks.iter_mut().for_each(|brick| brick.decommissioned = false);
     }
 
     /// Data is being moved, or a layout fixed.

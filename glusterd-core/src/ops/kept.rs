@@ -129,7 +129,7 @@ impl KeptVolumes {
                  here: these stay as they are. 'gluster volume start {name} force' decides for the other"
             ),
             Some((_, version)) if version > kept.volume.version => format!(
-                "volume {name} has changes here that the store lacked when it was forced to go on without this node: its \
+                "volume {name} has changes here that the store lacked when it was restored, or forced to go on without this node: its \
                  bricks stay as they are, and commands for it have no effect here. Restart glusterd here: then 'glusterd \
                  coordinator keep' shows the differences, and decides"
             ),

@@ -101,3 +101,70 @@ fn a_restore_names_what_it_brings_back() {
     assert!(restored.out.contains("gluster peer detach node3 force"), "{restored:?}");
     assert!(restored.out.contains("volume gone: deleted since the backup"), "{restored:?}");
 }
+
+/// The bricks' contents do not go back with it.
+#[test]
+fn a_restore_leaves_what_tells_of_the_bricks_contents() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    let removal = |words: &str| format!("volume remove-brick v node3:/srv/b/v {words}");
+    field.must(1, &removal("start"));
+    field.until("the brick is empty", SETTLE, |field| {
+        field.gluster(1, "volume status v tasks").out.contains("completed")
+    });
+    assert_eq!(coordinator(&field, 1, "dump local: /run/before.json").exit, 0);
+    field.must(1, &removal("stop"));
+    field.must(1, "volume set v features.shard on");
+    field.must(1, "volume set v user.mark later");
+    field.must(1, "volume set all cluster.server-quorum-ratio 52%");
+    field.agree(&NODES).unwrap();
+    NODES.iter().for_each(|node| field.node(*node).end("TERM"));
+
+    let restored = coordinator(&field, 1, "restore --replace /run/before.json local:");
+    field.start(1);
+    field.each(&[2, 3], |node| field.start(node));
+    field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    field.until("changes are made", SETTLE, |field| {
+        field.gluster(2, "volume set v user.other 1").exit == 0
+    });
+    assert_ne!(field.gluster(2, &removal("commit")).exit, 0);
+    let info = field.must(2, "volume info v");
+    assert!(info.contains("features.shard: on") && !info.contains("user.mark"), "{info}");
+    for line in [
+        "volume v: features.shard stays on (in the backup: unset)",
+        "volume v: user.mark was later, and is unset again",
+        "volume all: cluster.server-quorum-ratio was 52",
+    ] {
+        assert!(restored.out.contains(line), "{restored:?}");
+    }
+}
+
+/// Two of three masters are a quorum of the store that the restore was to replace.
+#[test]
+fn a_brick_that_is_added_before_the_restored_node_starts_is_kept() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node2:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.agree(&NODES).unwrap();
+    assert_eq!(coordinator(&field, 1, "dump local: /run/before.json").exit, 0);
+    NODES.iter().for_each(|node| field.node(*node).end("TERM"));
+    assert_eq!(coordinator(&field, 1, "restore --replace /run/before.json local:").exit, 0);
+    field.each(&[2, 3], |node| field.start(node));
+    field.until("the brick is added", SETTLE, |field| {
+        field.gluster(2, "volume add-brick v node3:/srv/b/v force").exit == 0
+    });
+    let brick = field.node(3).sh("pgrep -x glusterfsd").out;
+    field.start(1);
+    field.until("node 3 says what it keeps", SETTLE, |field| {
+        field.node(1).sh("glusterd health").out.contains("node3 goes by another state of v")
+    });
+    field.node(3).end("TERM");
+    field.start(3);
+    field.until("it is decided", SETTLE, |field| {
+        coordinator(field, 3, "keep files --yes").out == "Done.\n"
+    });
+    field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    assert!(field.must(1, "volume info v").contains("node3:/srv/b/v"));
+    assert_eq!(field.node(3).sh("pgrep -x glusterfsd").out, brick);
+}
