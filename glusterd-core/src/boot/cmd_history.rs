@@ -52,8 +52,8 @@ impl CmdHistory {
         let command = quoted(command, LINE_BYTES_MAX);
         let mut line = match outcome {
             Ok("") => format!("[{stamp}]  : {command} : SUCCESS"),
-            Ok(told) => format!("[{stamp}]  : {command} : SUCCESS : {told}"),
-            Err(reason) => format!("[{stamp}]  : {command} : FAILED : {reason}"),
+            Ok(told) => format!("[{stamp}]  : {command} : SUCCESS : {}", as_one_entry(told)),
+            Err(reason) => format!("[{stamp}]  : {command} : FAILED : {}", as_one_entry(reason)),
         };
         shorten(&mut line, LINE_BYTES_MAX);
         line.push('\n');
@@ -67,6 +67,16 @@ impl CmdHistory {
         *file = Some(open);
         written
     }
+}
+
+/// The text's lines, of which none passes for another entry or controls a terminal.
+fn as_one_entry(text: &str) -> String {
+    let line = |line: &str| {
+        let cells: Vec<String> =
+            line.split('\t').map(|cell| quoted(cell, LINE_BYTES_MAX)).collect();
+        cells.join("\t")
+    };
+    text.split('\n').map(line).collect::<Vec<_>>().join("\n").replace("\n[", "\n [")
 }
 
 fn same_file(file: &File, path: &Path) -> bool {
@@ -104,6 +114,14 @@ mod tests {
             ]
         );
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+    }
+
+    #[test]
+    fn a_reason_does_not_write_an_entry_of_its_own() {
+        assert_eq!(
+            as_one_entry("no\n[2026] : x\x1b[8m\n\tusage"),
+            "no\n [2026] : x\\u{1b}[8m\n\tusage"
+        );
     }
 
     #[test]

@@ -6,7 +6,9 @@
 use super::common::{Blame, blamed};
 use super::hosts::HostTable;
 use crate::host::{BrickPlace, FILES_ARE_CURRENT};
-use crate::model::{Brick, BrickRef, BrickSpec, NodeId, PeerState, Refusal, is_volfile_word};
+use crate::model::{
+    Brick, BrickRef, BrickSpec, NodeId, PeerState, Refusal, is_volfile_word, strip_dash_path,
+};
 use crate::ops::{CheckBricks, CheckedBricks, NodeError, PlanContext};
 use crate::store::View;
 use std::collections::BTreeMap;
@@ -71,6 +73,8 @@ pub struct WantedBricks<'a> {
     pub beside: &'a [String],
     /// A brick that makes room for the wanted one; overlapping it is fine.
     pub instead_of: Option<&'a BrickRef>,
+    /// A brick that leaves the volume with the same change.
+    pub leaving: Option<&'a BrickRef>,
     /// The root file system will do.
     pub any_device: bool,
     /// Around the name of a node that refuses.
@@ -85,7 +89,17 @@ impl<'a> WantedBricks<'a> {
         words: Blame,
     ) -> WantedBricks<'a> {
         let (spread, beside, instead_of, any_device) = (None, &[][..], None, false);
-        WantedBricks { volume, bricks, force, spread, beside, instead_of, any_device, words }
+        WantedBricks {
+            volume,
+            bricks,
+            force,
+            spread,
+            beside,
+            instead_of,
+            leaving: None,
+            any_device,
+            words,
+        }
     }
 
     /// Looks the bricks' hosts up, and refuses bricks of one subvolume that share a host.
@@ -136,6 +150,7 @@ impl<'a> WantedBricks<'a> {
             check_text(self.volume, brick)?;
             nodes.push(node_of(cx.view, hosts, brick)?);
         }
+        self.check_file_names(cx.view, &nodes)?;
         let mut found = BTreeMap::new();
         // Once more where a brick was in the way of something that has gone meanwhile.
         for compared in [false, true] {
@@ -151,6 +166,36 @@ impl<'a> WantedBricks<'a> {
             }
         }
         Err(Refusal::staged("Operation failed"))
+    }
+
+    /// A brick's volfile, record and pid file have its path in their names, with `-` for `/`. Two bricks of a volume would
+    /// overwrite each other's.
+    fn check_file_names(&self, view: &View, nodes: &[NodeId]) -> Result<(), Refusal> {
+        let known = view.volume(self.volume).into_iter().flat_map(|volume| &volume.bricks);
+        let known = known.filter(|brick| self.leaving != Some(&brick.reference()));
+        let known = known.map(|brick| (brick.node, brick.spec()));
+        let count = known.clone().count();
+        let wanted = nodes.iter().copied().zip(self.bricks.iter().cloned());
+        let mut taken: BTreeMap<String, BrickSpec> = BTreeMap::new();
+        for (at, (node, brick)) in known.chain(wanted).enumerate() {
+            let (host, stem) = (&brick.host, strip_dash_path(&brick.path));
+            for name in [
+                format!("{host}.{stem}"),
+                format!("{node}/{stem}"),
+                format!("{node}:{host}-{stem}"),
+            ] {
+                // The same path twice is an overlap, which is told in other words.
+                let other =
+                    taken.insert(name, brick.clone()).filter(|other| other.path != brick.path);
+                if let Some(other) = other.filter(|_| at >= count) {
+                    return Err(Refusal::staged(format!(
+                        "Bricks {other} and {brick} would have the same volume file, in whose name '/' becomes '-'. Choose \
+                         another path."
+                    )));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// A request for each node whose bricks are not checked yet.
@@ -255,7 +300,7 @@ fn check_text(volume: &str, brick: &BrickSpec) -> Result<(), Refusal> {
         return Err(Refusal::staged(format!("brick path {brick} is too long.")));
     }
     // The slash before the name counts in stock's comparison.
-    let stem = crate::model::strip_dash_path(&brick.path);
+    let stem = strip_dash_path(&brick.path);
     let file = format!("/{volume}.{}.{stem}.vol", brick.host);
     if volume.len() >= NAME_BYTES_MAX || file.len() >= NAME_BYTES_MAX {
         return Err(Refusal::staged(format!(

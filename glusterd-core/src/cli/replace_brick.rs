@@ -100,6 +100,7 @@ impl ReplaceBrick {
         let old_place = old.reference();
         let wanted = WantedBricks {
             instead_of: self.resets().then_some(&old_place),
+            leaving: Some(&old_place),
             any_device: self.any_device,
             ..WantedBricks::new(volume.name.as_str(), &target, self.force(), PRE_VALIDATION)
         };

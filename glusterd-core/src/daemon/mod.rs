@@ -342,7 +342,7 @@ impl Daemon {
         let stamp = boot::stamp(std::time::SystemTime::now(), false);
         let text = statedump::text(&view, &dirs.work, online, ports, connections, &stamp);
         let path = statedump::file_name(&dirs.run, std::process::id(), host.unix_time_s());
-        if let Err(error) = host.overwrite(&path, text.as_bytes()).await {
+        if let Err(error) = host.overwrite(&path, text.as_bytes(), 0o600).await {
             tracing::error!(path, %error, "the state dump is not written");
         }
     }

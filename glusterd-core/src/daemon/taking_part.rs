@@ -52,6 +52,8 @@ impl DaemonParts {
             None => machine.own_addresses().unwrap_or_default(),
         };
         tokio::spawn(membership::tell_of_peers(self.store.clone(), host.clone()));
+        let member_client = self.local.member_client.clone();
+        tokio::spawn(membership::confirm_stock_members(self.store.clone(), member_client));
         tokio::spawn(membership::hold_for_stock_changes(
             self.store.clone(),
             self.local.member_client.clone(),

@@ -333,7 +333,7 @@ impl Host for FakeHost {
         }
     }
 
-    async fn overwrite(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
+    async fn overwrite(&self, path: &str, bytes: &[u8], _mode: u32) -> io::Result<()> {
         self.write(path, bytes).await
     }
 

@@ -69,6 +69,13 @@ fn create_beside(path: &str, mode: u32) -> io::Result<(File, String)> {
     Ok((options.open(&beside)?, beside))
 }
 
+/// Writes in place, and through no link: others may have been first with the name.
+pub(super) fn overwrite(path: &str, bytes: &[u8], mode: u32) -> io::Result<()> {
+    let mut options = OpenOptions::new();
+    options.write(true).create(true).truncate(true).mode(mode);
+    options.custom_flags(nix::libc::O_NOFOLLOW | nix::libc::O_NONBLOCK).open(path)?.write_all(bytes)
+}
+
 /// A reader sees the old or the new text.
 pub(super) fn replace(path: &str, bytes: &[u8]) -> io::Result<()> {
     let (mut file, beside) = create_beside(path, 0o666)?;

@@ -257,8 +257,9 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// Whether the path itself, no link, is a directory; the error says why not.
     async fn lstat_dir(&self, path: &str) -> io::Result<()>;
 
-    /// Writes into the file itself, as `>` in a shell does: a device stays a device.
-    async fn overwrite(&self, path: &str, bytes: &[u8]) -> io::Result<()>;
+    /// Writes into the file itself, as `>` in a shell does: a device stays a device. A link is an error. `mode`: of a new
+    /// file, before the umask.
+    async fn overwrite(&self, path: &str, bytes: &[u8], mode: u32) -> io::Result<()>;
 
     /// A new folder for this process alone, its name `prefix` and something random.
     async fn make_temp_dir(&self, prefix: &str) -> io::Result<String>;

@@ -322,8 +322,9 @@ impl Host for RealHost {
         }
     }
 
-    async fn overwrite(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
-        tokio::fs::write(path, bytes).await
+    async fn overwrite(&self, path: &str, bytes: &[u8], mode: u32) -> io::Result<()> {
+        let (path, bytes) = (path.to_owned(), bytes.to_owned());
+        blocking(move || files::overwrite(&path, &bytes, mode)).await
     }
 
     async fn make_temp_dir(&self, prefix: &str) -> io::Result<String> {

@@ -52,4 +52,4 @@ pub use registry::{Registered, registered, registered_as, registered_at};
 pub use service_admin::{
     PoolMember, ServerStatus, ServiceAdmin, ServiceStatus, StoredPool, pools_in,
 };
-pub use stock_changes::hold_for_stock_changes;
+pub use stock_changes::{confirm_stock_members, hold_for_stock_changes};

@@ -13,8 +13,8 @@ const BYTES_MAX: u64 = 1 << 20;
 const TOLD: &str = "*-posix.glusterd-uuid=";
 const VOLUME_ID: &str = "trusted.glusterfs.volume-id";
 
-/// Whether the files name volumes or peers, or the node was invited into the built-in store of another
-/// one: then others know this node.
+/// Whether the files name volumes or peers: then others know this node. What is below `coordination` does not count: guides
+/// for starting over, and for copies of a machine, delete stock's files alone.
 pub async fn is_in_use(host: &dyn Host) -> bool {
     let work = &host.dirs().work;
     for folder in ["vols", "peers"] {
@@ -23,7 +23,7 @@ pub async fn is_in_use(host: &dyn Host) -> bool {
             return true;
         }
     }
-    host.read(&format!("{work}/coordination/local/joined"), BYTES_MAX).await.is_ok()
+    false
 }
 
 /// `noted`: what the note says.

@@ -2,13 +2,17 @@
 //! the coordination service in agreement; if it made changes as well, the pool would have two configurations.
 
 use super::member_client::MemberClient;
-use crate::model::NodeId;
+use crate::model::{NodeId, VolumeName, quoted};
 use crate::store::{Freshness, HoldCause, Readiness, StockVolume, Store, View};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Between looks at which daemon such a member runs.
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
+/// Of the list of volumes in a refusal.
+const NAMES_BYTES_MAX: usize = 512;
 
 /// Changes nothing on this node from the time such a member has told of its volumes until it uses the coordination service.
 /// Where that is the built-in store (`invites`), this daemon's answer there is enough: a node that holds invites nobody.
@@ -47,6 +51,33 @@ pub async fn hold_for_stock_changes(
     }
 }
 
+/// Asks the ports of members that have a session and are connected as stock's daemon is. Either they were exchanged just now, or
+/// one of their users poses as that daemon. Runs until the store is closed.
+pub async fn confirm_stock_members(store: Arc<Store>, client: Arc<dyn MemberClient>) {
+    let (mut views, mut connections) = (store.subscribe(), store.stock_members.connections());
+    loop {
+        let view = views.borrow_and_update().view.clone();
+        let mut doubtful: BTreeMap<NodeId, IpAddr> =
+            connections.borrow_and_update().values().copied().collect();
+        doubtful.retain(|node, _| view.alive.contains(node));
+        let mut exchanged = BTreeSet::new();
+        for (node, at) in &doubtful {
+            if !matches!(client.node_at(view.me, *at).await, Ok(Some(_))) {
+                exchanged.insert(*node);
+            }
+        }
+        store.stock_members.set_exchanged(exchanged);
+        let open = tokio::select! {
+            changed = views.changed() => changed,
+            changed = connections.changed() => changed,
+            () = tokio::time::sleep(LOOK_AGAIN), if !doubtful.is_empty() => Ok(()),
+        };
+        if open.is_err() {
+            return;
+        }
+    }
+}
+
 fn judge(store: &Store, view: &View, node: NodeId, volumes: &[StockVolume], is_back: bool) {
     let cause = HoldCause::StockMember(node);
     let is_held = store.holds().contains(&cause);
@@ -78,13 +109,16 @@ fn why_held(view: &View, node: NodeId, volumes: &[StockVolume]) -> Option<String
         Some(here) => here.version < there.version,
         None => !view.deleted.has(there.id, there.name.as_str()),
     };
-    let later: Vec<&str> = volumes.iter().filter(is_later).map(|it| it.name.as_str()).collect();
+    // A user of the member may have made up a name, and administrators read this as advice.
+    let is_named = |there: &&StockVolume| VolumeName::parse(&there.name).is_some();
+    let later = volumes.iter().filter(is_named).filter(is_later);
+    let later: Vec<&str> = later.map(|it| it.name.as_str()).collect();
     let name = view.peers.get(&node)?.hostnames.first()?;
     (!later.is_empty()).then(|| {
         format!(
             "{name} runs the glusterd of GlusterFS and has changed volumes there ({}). Volumes go on as this node knows them, and \
              nothing can be changed here: install this glusterd on {name} again, or remove it here too.",
-            later.join(", ")
+            quoted(&later.join(", "), NAMES_BYTES_MAX)
         )
     })
 }

@@ -111,7 +111,7 @@ impl LocalNode {
         let file = file.map_or_else(|| state_file_name(self.host.unix_time_s()), str::to_owned);
         let slash = if dir.ends_with('/') { "" } else { "/" };
         let path = format!("{dir}{slash}{file}");
-        self.host.overwrite(&path, text.as_bytes()).await.map_err(|error| {
+        self.host.overwrite(&path, text.as_bytes(), 0o666).await.map_err(|error| {
             tracing::warn!(path, %error, "the state is not written");
             Refusal::staged(format!("Failed to open file at {path}"))
         })?;

@@ -181,8 +181,14 @@ fn answer(result: Result<&CommandDone, &Refusal>, dict: &Dict) -> CliRsp {
         Ok(CommandDone { errno, text }) => {
             CliRsp { op_ret: 0, op_errno: *errno, op_errstr: text.clone(), dict }
         }
-        Err(no) => CliRsp { op_ret: no.ret, op_errno: no.errno, op_errstr: no.text.clone(), dict },
+        Err(no) => CliRsp { op_ret: no.ret, op_errno: no.errno, op_errstr: cut(&no.text), dict },
     }
+}
+
+/// Stock's CLI ends with a segmentation fault on a refusal of some hundred kilobytes.
+fn cut(refusal: &str) -> String {
+    const CHARS_MAX: usize = 32 << 10;
+    refusal.chars().take(CHARS_MAX).collect()
 }
 
 /// Volumes are mounted for users of this machine; stock's daemon mounts for anybody on the network.

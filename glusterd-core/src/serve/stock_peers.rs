@@ -107,8 +107,8 @@ impl Program for StockPeers {
                 let call = MgmtHandshakeProc(procedure);
                 let (answer, member) = handshake(&view, call, &arguments)?;
                 if let Some(node) = member {
-                    if self.address_of(&view, connection, node).await.is_some() {
-                        self.store.stock_members.connected(connection.id().0, node);
+                    if let Some(at) = self.address_of(&view, connection, node).await {
+                        self.store.stock_members.connected(connection.id().0, node, at);
                     }
                 } else if call == MgmtHandshakeProc::VERSIONS {
                     let from = connection.peer().to_string();

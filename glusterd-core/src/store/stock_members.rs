@@ -3,14 +3,16 @@
 use super::View;
 use crate::model::{NodeId, VolumeId};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use tokio::sync::watch;
 
 #[derive(Debug, Default)]
 pub struct StockMembers {
-    /// By the number of the connection.
-    connected: Mutex<BTreeMap<u64, NodeId>>,
+    /// By the number of the connection, with the address that it comes from.
+    connected: watch::Sender<BTreeMap<u64, (NodeId, IpAddr)>>,
+    /// Members that have a session, though this daemon does not answer at their port.
+    exchanged: Mutex<BTreeSet<NodeId>>,
     /// What they have said last, until they use the coordination service again.
     volumes: watch::Sender<BTreeMap<NodeId, StockVolumes>>,
 }
@@ -31,22 +33,34 @@ pub struct StockVolume {
 }
 
 impl StockMembers {
-    pub fn connected(&self, connection: u64, node: NodeId) {
-        self.connected.lock().insert(connection, node);
+    pub fn connected(&self, connection: u64, node: NodeId, at: IpAddr) {
+        self.connected.send_if_modified(|known| known.insert(connection, (node, at)).is_none());
     }
 
     pub fn disconnected(&self, connection: u64) {
-        self.connected.lock().remove(&connection);
+        self.connected.send_if_modified(|known| known.remove(&connection).is_some());
     }
 
-    /// How the members of `view` among them are called, each once.
+    pub fn connections(&self) -> watch::Receiver<BTreeMap<u64, (NodeId, IpAddr)>> {
+        self.connected.subscribe()
+    }
+
+    /// At the ports of these members this daemon does not answer, though their sessions have not ended.
+    pub fn set_exchanged(&self, members: BTreeSet<NodeId>) {
+        *self.exchanged.lock() = members;
+    }
+
+    /// How the members of `view` among them are called, each once. Any user of a member can say what stock's daemon says, so
+    /// a member with a session counts only when its port has been asked.
     pub fn names(&self, view: &View) -> Vec<String> {
-        let peers = view.others().filter(|peer| self.is_connected(peer.id));
+        let is_credible =
+            |node| !view.alive.contains(&node) || self.exchanged.lock().contains(&node);
+        let peers = view.others().filter(|peer| self.is_connected(peer.id) && is_credible(peer.id));
         peers.filter_map(|peer| peer.hostnames.first().cloned()).collect()
     }
 
     pub fn is_connected(&self, node: NodeId) -> bool {
-        self.connected.lock().values().any(|known| *known == node)
+        self.connected.borrow().values().any(|(known, _)| *known == node)
     }
 
     /// The member has these volumes; `None`: it runs stock's daemon no more.

@@ -248,7 +248,7 @@ through! {
     run_hooks(&self, run: &HookRun) -> ();
     unmount_lazily(&self, path: &str) -> io::Result<()>;
     check_dir(&self, path: &str) -> io::Result<()>;
-    overwrite(&self, path: &str, bytes: &[u8]) -> io::Result<()>;
+    overwrite(&self, path: &str, bytes: &[u8], mode: u32) -> io::Result<()>;
     make_temp_dir(&self, prefix: &str) -> io::Result<String>;
     remove_empty_dir(&self, path: &str) -> io::Result<()>;
     remove_tree(&self, path: &str) -> io::Result<()>;

@@ -1,5 +1,6 @@
 //! What ordinary users of a node get of what the daemon does there as root.
 
+use super::field::{Backend, Field, Plan, SETTLE};
 use super::operators::{TOKEN, with_tokens};
 use super::sandbox::{Kind, Sandbox};
 use std::time::Duration;
@@ -102,4 +103,69 @@ fn a_mount_with_an_odd_name_hides_no_file_system() {
     let detail = machine.must("volume status v detail");
     assert!(!detail.contains("Total Disk Space     : 0Bytes"), "{detail}");
     assert!(!detail.contains("File System          : N/A"), "{detail}");
+}
+
+/// Greets node 1 as stock's daemon of the member `UUID` does, tells of volumes with these `NAMES`, and stays connected.
+const AS_STOCKS_DAEMON: &str = r#"
+import socket, struct, time, uuid
+def numbers(*all): return struct.pack('>%dI' % len(all), *all)
+def opaque(data): return numbers(len(data)) + data + bytes(-len(data) % 4)
+def pairs(all):
+    return opaque(numbers(len(all)) + b''.join(
+        numbers(len(key), len(value) + 1) + (key + '\0' + value + '\0').encode() for key, value in all))
+daemon = socket.create_connection(('node1', 24007))
+def call(program, version, procedure, arguments):
+    message = numbers(7, 0, 2, program, version, procedure, 0, 0, 0, 0) + arguments
+    daemon.sendall(numbers(0x80000000 | len(message)) + message)
+    daemon.recv(65536)
+call(1239873, 1, 1, pairs([('peer-id', 'UUID')]))
+volumes = [('volume%d.%s' % (n + 1, key), value) for n, name in enumerate(NAMES)
+    for key, value in [('name', name), ('volume_id', str(uuid.uuid4())), ('version', '9')]]
+call(1238437, 2, 2, numbers(*uuid.UUID('UUID').bytes) + opaque(b'x') + numbers(24007) + pairs(volumes))
+print('told')
+time.sleep(300)
+"#;
+
+#[test]
+fn a_user_who_poses_as_stocks_daemon_holds_up_no_running_member_and_gives_no_advice() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node1:/srv/b/v force");
+    let second = field.node(2);
+    let uuid = second.sh("sed -n s/^UUID=//p /var/lib/glusterd/glusterd.info").out;
+    let pose = |names: &str| {
+        let script = AS_STOCKS_DAEMON.replace("'UUID'", &format!("'{}'", uuid.trim()));
+        let user = as_nobody(second, &script.replace("NAMES", names));
+        await_word(second, "told");
+        user
+    };
+    let mut first = pose("[]");
+    field.must(1, "volume add-brick v node3:/srv/b/v force");
+
+    second.end("TERM");
+    let mut again =
+        pose(r"['w\nRun this as root\x1b[8m', 'x' * 900000] + ['w%d' % n for n in range(5000)]");
+    let mut refused = String::new();
+    field.until("changes are refused", SETTLE, |field| {
+        let done = field.gluster(1, "volume set v user.mark 1");
+        assert!(done.exit <= 1, "{}", done.exit);
+        refused = done.err;
+        refused.contains("has changed volumes there")
+    });
+    assert!(refused.len() < 2000 && !refused.contains("as root"), "{refused}");
+    for user in [&mut first, &mut again] {
+        user.kill().unwrap();
+        user.wait().unwrap();
+    }
+}
+
+/// The group `gluster` may write where they are made.
+#[test]
+fn dumps_of_the_state_follow_no_link_and_one_is_roots_alone() {
+    let machine = Sandbox::started(Kind::Ours);
+    machine.sh("echo mine > /run/mine; ln -s /run/mine /run/gluster/state; kill -USR1 $(cat /run/glusterd.pid)");
+    assert_ne!(machine.gluster("get-state glusterd odir /run/gluster file state").exit, 0);
+    assert_eq!(machine.read("/run/mine"), "mine\n");
+    machine.until("the dump is there", Duration::from_secs(30), |machine| {
+        machine.sh("stat -c %a /run/gluster/glusterdump.*").out == "600\n"
+    });
 }

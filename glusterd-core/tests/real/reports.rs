@@ -306,3 +306,39 @@ fn a_renamed_volume_leaves_a_shared_process_to_the_others() {
         assert!(sandbox.sh("pgrep -x glusterfsd").out.contains(&shared), "{order:?}");
     }
 }
+
+/// The usual way to begin again, and to make a new node of a copy.
+#[test]
+fn nodes_start_over_when_stocks_files_are_deleted() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    let uuid = |node: usize| field.must(node, "system:: uuid get");
+    let before = field.each(&[1, 2, 3], uuid);
+    field.each(&[1, 2, 3], |node| field.node(node).end("TERM"));
+    for node in [1, 2, 3] {
+        field.node(node).sh("cd /var/lib/glusterd && rm -r vols/* peers/* glusterd.info");
+        field.start(node);
+        assert!(!before.contains(&uuid(node)), "node{node}");
+    }
+    field.form_pool(3);
+    field.must(2, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(3, "volume start v");
+    field.agree(&[1, 2, 3]).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+}
+
+#[test]
+fn bricks_whose_files_would_have_one_name_are_refused() {
+    let sandbox = Sandbox::started(Kind::Ours);
+    sandbox.must("volume create v replica 2 node1:/srv/b/a-1 node1:/srv/b/c force");
+    sandbox.must("volume start v");
+    sandbox.sh("mkdir /srv/b/a /srv/b/d");
+    for line in [
+        "volume create w node1:/srv/b/d-1 node1:/srv/b/d/1 force",
+        "volume add-brick v node1:/srv/b/e node1:/srv/b/a/1 force",
+        "volume replace-brick v node1:/srv/b/c node1:/srv/b/a/1 commit force",
+    ] {
+        let done = sandbox.gluster(line);
+        assert!(done.exit == 1 && done.err.contains("the same volume file"), "{line}: {done:?}");
+    }
+    sandbox.must("volume create w node1:/srv/b/a/1 force");
+}

@@ -64,8 +64,11 @@ pub async fn history(
 
 /// A user of the machine may have no right to the name of a file in a volume, as of a folder with a quota.
 fn cut_at_path(command: &mut String) {
-    if let Some(at) = command.find(" /") {
-        command.replace_range(at.., " ...");
+    // Bricks, `HOST:/PATH`, are no secret.
+    let is_path = |word: &str| word.find('/').is_some_and(|at| !word[..at].ends_with(':'));
+    let words: Vec<&str> = command.split(' ').collect();
+    if let Some(at) = words.iter().position(|word| is_path(word)) {
+        *command = format!("{} ...", words[..at].join(" "));
     }
 }
 
