@@ -7,17 +7,16 @@
 //! them. A node that knows of later changes than the restoring one asks about them. See docs/decisions/0081.
 
 use super::reconcile::taken_volume;
+use super::restored_volume::{OptionDifference, RestoredVolumes, merged_options, started_like};
 use crate::model::{
-    Brick, Global, HostRename, OptionList, Peer, SnapshotName, Volume, VolumeName, VolumeSnapshot,
+    Brick, BrickRef, Global, HostRename, Peer, SnapshotName, Volume, VolumeName, VolumeSnapshot,
 };
-use crate::options::{is_bound_to_data, rename_master};
+use crate::options::rename_master;
 use crate::store::keys::{CONFIG, RecordKind};
 use crate::store::records::{self, decode_volume, encode_volume};
 use crate::store::transfer::Records;
 use crate::store::{Pool, View};
 use coord_api::Key;
-use serde::Serialize;
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -88,28 +87,6 @@ fn rename_node(saved: &mut Records, rename: &HostRename) {
     }
 }
 
-/// What [`count_as_newer`] has made of the backup's volumes.
-#[derive(Debug, Default)]
-pub struct RestoredVolumes {
-    /// They have other bricks by now, and stay as they are.
-    pub kept: BTreeSet<VolumeName>,
-    pub options: Vec<OptionDifference>,
-    /// A removal of bricks was open, and nothing says that it still is.
-    pub stopped_removals: Vec<VolumeName>,
-}
-
-/// An option that the backup has otherwise than the pool had it; `None`: it is not set.
-#[derive(Debug, PartialEq, Eq, Serialize)]
-pub struct OptionDifference {
-    /// `all` for an option of the pool.
-    pub volume: String,
-    pub key: String,
-    pub before: Option<String>,
-    pub backup: Option<String>,
-    /// Whether the value of before still counts.
-    pub stays: bool,
-}
-
 /// `known`: the volumes as this node last acted on them.
 pub fn count_as_newer(
     records: &mut Records,
@@ -124,19 +101,11 @@ pub fn count_as_newer(
                 done.kept.insert(name);
                 continue;
             }
-            Some(known) if known.version >= saved.version => {
-                done.options.extend(differences(name.as_str(), &known.options, &saved.options));
-                with_options_of(&saved, known)
-            }
-            None if saved.open_removal().is_none() => continue,
-            // The node's files are older than the backup, or lost. The leaving bricks may have got files again since.
-            known => {
-                done.stopped_removals.extend(saved.open_removal().map(|_| name.clone()));
-                let mut volume = saved;
-                volume.stop_removal();
-                known.into_iter().for_each(|known| stay_started(&mut volume, known));
-                volume
-            }
+            Some(known) if known.version >= saved.version => done.merge(&saved, known),
+            // The node's files are older than the backup.
+            Some(known) => started_like(saved, known),
+            None if saved.open_removal().is_some() => saved,
+            None => continue,
         };
         volume.note_forced_quorum();
         let key = records.pool.volume(&name).name().to_owned();
@@ -145,42 +114,25 @@ pub fn count_as_newer(
     done
 }
 
-/// The volume as it is, with the options of the backup. Its task, limits of quota and replication sessions tell how things
-/// are on the bricks, which no restore sets back.
-fn with_options_of(saved: &Volume, known: &Volume) -> Volume {
-    let mut volume = taken_volume(known, Some(saved));
-    (volume.version, volume.status) = (known.version, saved.status);
-    stay_started(&mut volume, known);
-    volume.op_version = volume.op_version.max(saved.op_version);
-    volume.client_op_version = volume.client_op_version.max(saved.client_op_version);
-    volume.options = saved.options.clone();
-    for it in differences(known.name.as_str(), &known.options, &saved.options) {
-        match it.before {
-            _ if !it.stays => {}
-            Some(value) => volume.options.set(it.key, value),
-            None => drop(volume.options.remove(&it.key)),
-        }
+/// Stops the open removals of bricks, and returns their volumes. The records may have missed that one was stopped: its bricks
+/// have got files again then, which a commit would take out of the volume.
+pub fn stop_removals(records: &mut Records) -> Vec<VolumeName> {
+    let mut open = volumes(records);
+    open.retain(|(volume, _)| volume.open_removal().is_some());
+    for (volume, swept) in &mut open {
+        volume.stop_removal();
+        let key = records.pool.volume(&volume.name).name().to_owned();
+        records.values.insert(key, encode_volume(volume, *swept).into());
     }
-    volume
+    open.into_iter().map(|(volume, _)| volume.name).collect()
 }
 
-fn stay_started(volume: &mut Volume, known: &Volume) {
-    if known.is_started() {
-        (volume.status, volume.start_epoch) = (known.status, volume.start_epoch.max(1));
-    }
-}
-
-fn differences(volume: &str, before: &OptionList, backup: &OptionList) -> Vec<OptionDifference> {
-    let keys: BTreeSet<&str> = before.iter().chain(backup.iter()).map(|(key, _)| key).collect();
-    let differing = keys.into_iter().filter(|key| before.value(key) != backup.value(key));
-    let difference = |key: &str| OptionDifference {
-        volume: volume.to_owned(),
-        key: key.to_owned(),
-        before: before.value(key).map(str::to_owned),
-        backup: backup.value(key).map(str::to_owned),
-        stays: is_bound_to_data(key),
-    };
-    differing.map(difference).collect()
+/// What to tell of a volume that [`stop_removals`] has returned.
+pub fn told_removal(name: &VolumeName) -> String {
+    format!(
+        "volume {name}: a removal of bricks was open, and is stopped, since they may have got files again; 'gluster volume \
+         remove-brick {name} BRICK start' begins it anew\n"
+    )
 }
 
 /// The pool's options of the backup count as newer than `known`. Returns those that differ.
@@ -188,10 +140,30 @@ pub fn count_pool_options_as_newer(records: &mut Records, known: &Global) -> Vec
     let Some(saved) = global(records).filter(|saved| saved.version < known.version) else {
         return Vec::new();
     };
-    let found = differences("all", &known.options, &saved.options);
-    let newer = Global { version: known.version.saturating_add(1), ..saved };
+    let (options, found) = merged_options("all", &known.options, &saved.options);
+    let newer = Global { version: known.version.saturating_add(1), options, ..saved };
     records.values.insert(records.pool.global().name().to_owned(), records::encode(&newer).into());
-    found.into_iter().map(|it| OptionDifference { stays: false, ..it }).collect()
+    found
+}
+
+/// Takes the snapshots out whose bricks have become a volume's since, by `snapshot restore`. Returns the others that `files` lack.
+pub fn drop_restored_snapshots(records: &mut Records, files: &View) -> Vec<SnapshotName> {
+    let bricks = files.volumes.values().flat_map(|volume| &volume.bricks);
+    let in_use: BTreeSet<BrickRef> = bricks.map(Brick::reference).collect();
+    let (pool, mut revived) = (records.pool, Vec::new());
+    records.values.retain(|name, value| {
+        let is_snapshot = Key::new(&CONFIG, name)
+            .is_ok_and(|key| matches!(pool.holds(&key), RecordKind::Snapshot));
+        let saved = is_snapshot.then(|| records::decode::<VolumeSnapshot>(value).ok()).flatten();
+        let Some(saved) = saved else { return true };
+        let is_restored =
+            saved.volume.bricks.iter().any(|brick| in_use.contains(&brick.reference()));
+        if !is_restored && !files.snapshots.contains_key(&saved.name) {
+            revived.push(saved.name);
+        }
+        !is_restored
+    });
+    revived
 }
 
 /// Nodes that are still beyond a quorum which was forced since the backup have to ask when they return. `replaced`: the
@@ -266,7 +238,7 @@ pub fn keep_others<'a>(
     kept
 }
 
-/// Snapshots of the same pool that were made since the backup: their data is there. Returns their names.
+/// The snapshots of the same pool stay as they are: their data is there. Returns those that were made since the backup.
 pub fn keep_snapshots<'a>(
     records: &mut Records,
     known: impl Iterator<Item = &'a Arc<VolumeSnapshot>>,
@@ -274,8 +246,8 @@ pub fn keep_snapshots<'a>(
     let mut kept = BTreeSet::new();
     for known in known {
         let key = records.pool.snapshot(&known.name).name().to_owned();
-        if let Entry::Vacant(entry) = records.values.entry(key) {
-            entry.insert(records::encode(&**known).into());
+        // One that the backup has may have been activated since, or be another one of its name.
+        if records.values.insert(key, records::encode(&**known).into()).is_none() {
             kept.insert(known.name.clone());
         }
     }
@@ -376,15 +348,18 @@ mod tests {
         check(&saved, grown, (Status::Started, &["/b", "/c"], true));
     }
 
-    fn restored(saved: &Volume, known: &[&Volume]) -> (Volume, RestoredVolumes) {
+    fn restored(saved: &Volume, known: &[&Volume]) -> (Volume, Vec<VolumeName>) {
         let mut records = backup(&[saved]);
-        let files = sample::view(known.iter().copied().cloned().collect());
-        let done = count_as_newer(&mut records, &files.volumes);
-        (volumes(&records).remove(0).0, done)
+        count_as_newer(
+            &mut records,
+            &sample::view(known.iter().copied().cloned().collect()).volumes,
+        );
+        let stopped = stop_removals(&mut records);
+        (volumes(&records).remove(0).0, stopped)
     }
 
     #[test]
-    fn a_removal_comes_back_only_if_the_files_still_have_it() {
+    fn no_removal_of_bricks_comes_back() {
         let mut saved = Volume { version: 3, ..sample::volume("v", &["/a", "/b"]) };
         let plain = saved.clone();
         saved.bricks[1].decommissioned = true;
@@ -397,15 +372,32 @@ mod tests {
             bricks: vec![saved.bricks[1].spec().to_string()],
             over: false,
         });
-        let check = |known: &[&Volume], want: (bool, usize)| {
-            let (volume, done) = restored(&saved, known);
-            assert_eq!((volume.open_removal().is_some(), done.stopped_removals.len()), want);
-            assert_eq!(volume.bricks[1].decommissioned, want.0);
+        let check = |known: &[&Volume], is_told: bool| {
+            let (volume, stopped) = restored(&saved, known);
+            assert!(volume.open_removal().is_none() && !volume.bricks[1].decommissioned);
+            assert!(volume.version > 4 && stopped.len() == usize::from(is_told));
         };
-        check(&[&saved], (true, 0));
-        check(&[&Volume { version: 4, ..plain.clone() }], (false, 0));
-        check(&[&Volume { version: 2, ..plain }], (false, 1));
-        check(&[], (false, 1));
+        check(&[&saved], true);
+        check(&[&Volume { version: 4, ..plain.clone() }], false);
+        check(&[&Volume { version: 2, ..plain }], true);
+        check(&[], true);
+    }
+
+    #[test]
+    fn a_snapshot_whose_bricks_are_a_volumes_does_not_come_back() {
+        let mut saved = sample::snapshot("s", "v");
+        Arc::make_mut(&mut saved.volume).bricks = vec![sample::brick(sample::ME, "/snaps/b")];
+        let saved = Arc::new(saved);
+        let check = |volume: Volume, is_back: bool| {
+            let mut records = backup(&[]);
+            keep_snapshots(&mut records, [&saved].into_iter());
+            let told = drop_restored_snapshots(&mut records, &sample::view(vec![volume]));
+            let is_there = records.values.contains_key(POOL.snapshot(&saved.name).name());
+            assert_eq!((is_there, told.len()), (is_back, usize::from(is_back)));
+        };
+        let volume = sample::volume("v", &["/other"]);
+        check(Volume { bricks: saved.volume.bricks.clone(), ..volume.clone() }, false);
+        check(volume, true);
     }
 
     #[test]

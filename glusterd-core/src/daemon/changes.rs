@@ -4,7 +4,10 @@
 use super::reconcile::{Sides, Verdict, has_missed_limits, judge, taken_options, taken_volume};
 use crate::boot::Side;
 use crate::mirror::{Changed, ChangedBesideInfo, Changes, options_state, text, volume_state};
-use crate::model::{FileState, Global, OP_VERSION_MAX, Status, Volume, VolumeId, VolumeName};
+use crate::model::{
+    Brick, FileState, Global, OP_VERSION_MAX, Status, Volume, VolumeId, VolumeName,
+};
+use crate::options::is_bound_to_data;
 use crate::store::{Edit, VersionedView, View, records};
 use coord_api::{Coordinator, CoordinatorExt, Key, ReadOpts, Result};
 use std::collections::{BTreeMap, BTreeSet};
@@ -198,7 +201,9 @@ impl Comparison<'_> {
             None => "(there is none)\n".to_owned(),
         };
         let (files, there) = (self.files.volumes.get(name), view.volumes.get(name));
+        let risks = files.zip(there).map(|(files, there)| risks(files, there));
         difference(&format!("volume {name}"), &info(files), &info(there))
+            + &risks.unwrap_or_default()
     }
 
     /// The state of the files that was taken over last.
@@ -250,6 +255,34 @@ fn start_anew(volume: &mut Volume) {
     volume.start_epoch += u64::from(volume.status != Status::Created);
 }
 
+/// What each answer does to data and to clients; empty, or lines that follow those of [`difference`].
+pub(super) fn risks(files: &Volume, service: &Volume) -> String {
+    let mut told = Vec::new();
+    for (answer, kept, other) in [("service", service, files), ("files", files, service)] {
+        let is_left_out =
+            |brick: &&Brick| !kept.bricks.iter().any(|it| it.reference() == brick.reference());
+        let gone: Vec<String> =
+            other.bricks.iter().filter(is_left_out).map(|it| it.spec().to_string()).collect();
+        if !gone.is_empty() {
+            told.push(format!(
+                "'keep {answer}' takes {} out of the volume, with all files that only they have",
+                gone.join(", ")
+            ));
+        }
+        if other.is_started() && !kept.is_started() {
+            told.push(format!("'keep {answer}' stops the volume, and its clients fail"));
+        }
+    }
+    let keys = files.options.iter().chain(service.options.iter()).map(|(key, _)| key);
+    let differs = |key: &&str| {
+        is_bound_to_data(key) && files.options.value(key) != service.options.value(key)
+    };
+    told.extend(keys.filter(differs).collect::<BTreeSet<_>>().into_iter().map(|key| {
+        format!("files or clients depend on {key}: with another value than they were used with, data can be hidden or lost")
+    }));
+    told.iter().map(|line| format!("\n  Mind: {line}.")).collect()
+}
+
 /// The lines that only one side has. Passwords stay where they are.
 pub(super) fn difference(what: &str, files: &str, service: &str) -> String {
     let lines = |text: &str| -> BTreeSet<String> {
@@ -278,5 +311,20 @@ mod tests {
             text,
             "volume v\n  this node's files:\n    b=2\n  the coordination service:\n    b=3"
         );
+    }
+
+    #[test]
+    fn what_an_answer_does_to_data_is_said() {
+        let service =
+            Volume { status: Status::Created, ..crate::supervise::sample::volume("v", &["/a"]) };
+        let mut files = crate::supervise::sample::volume("v", &["/a", "/b"]);
+        files.options.set("features.shard", "on");
+        let told = risks(&files, &service);
+        for part in
+            ["'keep service' takes h:/b out", "'keep service' stops", "depend on features.shard"]
+        {
+            assert!(told.contains(part), "{told}");
+        }
+        assert!(!told.contains("keep files") && risks(&files, &files).is_empty(), "{told}");
     }
 }

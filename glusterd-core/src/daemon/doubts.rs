@@ -43,8 +43,13 @@ impl Takeover {
         if why.is_none() && !has_rejoined {
             why = self.is_elsewhere(versioned).await?;
         }
+        let differences = || lineage::differences(versioned, &self.loaded);
+        if why.is_none() {
+            why = self.lineage.missed_by_restore(&self.store, versioned.pool).await?;
+            why.take_if(|_| differences().is_empty());
+        }
         let Some(why) = why else { return Ok(None) };
-        let differences = lineage::differences(versioned, &self.loaded);
+        let differences = differences();
         let question = Question::Outdated { why, differences };
         let Some(side) = self.decisions.made(&question).await else {
             return Ok(Some(Attempt::Undecided(question)));

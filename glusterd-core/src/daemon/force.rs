@@ -5,7 +5,7 @@
 
 use super::address::stopped_store;
 use super::backends::OpenUrl;
-use super::backup::note_forced_quorum;
+use super::backup::{note_forced_quorum, stop_removals, told_removal};
 use super::machine::machine;
 use super::security;
 use crate::boot::{self, CmdHistory, Settings};
@@ -66,32 +66,35 @@ pub async fn force_new_quorum(
     if done.is_sole {
         return Ok(sole());
     }
-    if let Err(error) = note_in_volumes(settings, open).await {
+    let stopped = note_in_volumes(settings, open).await.unwrap_or_else(|error| {
         eprintln!(
             "glusterd: changes that other nodes have made meanwhile may be dropped without a question when they \
              return: {error:#}"
         );
-    }
+        String::new()
+    });
     Ok(format!(
-        "This node is the only master of the store now, with {} changes. Start glusterd.\n\
+        "{stopped}This node is the only master of the store now, with {} changes. Start glusterd.\n\
          Nodes of the pool that run or return come over by themselves. Those that will not: \
          'gluster peer detach HOST force', once their bricks are replaced.\n",
         done.changes
     ))
 }
 
-/// Nodes that come over see by that which volumes they have changed meanwhile.
-async fn note_in_volumes(settings: &Settings, open: OpenUrl) -> anyhow::Result<()> {
-    let Some(pool) = noted_pool(&machine(settings)).await else { return Ok(()) };
+/// Nodes that come over see by that which volumes they have changed meanwhile. Returns what to tell of removals of bricks.
+async fn note_in_volumes(settings: &Settings, open: OpenUrl) -> anyhow::Result<String> {
+    let Some(pool) = noted_pool(&machine(settings)).await else { return Ok(String::new()) };
     let store = open(settings.clone(), settings.coordinator.url.clone()).await?;
     let written = async {
         let mut records = Records::read(&*store, pool).await?;
         note_forced_quorum(&mut records);
-        anyhow::Ok(records.write(&*store, true).await?)
+        let stopped = stop_removals(&mut records);
+        records.write(&*store, true).await?;
+        anyhow::Ok(stopped.iter().map(told_removal).collect())
     };
     let written = written.await;
     drop(store.close().await);
-    written.map(drop)
+    written
 }
 
 /// Alone, this node would split the pool that others have gone on with.

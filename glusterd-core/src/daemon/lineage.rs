@@ -1,7 +1,7 @@
 //! Whether the coordination service has the pool's latest configuration, or one that was left behind when
 //! the pool moved to another service. See docs/decisions/0071.
 
-use super::changes::{as_service, difference};
+use super::changes::{as_service, difference, risks};
 use super::reconcile::{taken_options, taken_volume};
 use crate::boot::Side;
 use crate::host::Host;
@@ -58,12 +58,8 @@ impl Lineage {
 
     /// Whether the last change that the service has of the node's pool is an earlier one than the node has noted.
     pub async fn is_set_back(&self, store: &Store) -> Result<bool> {
-        let text = self.host.text_of(&self.last_change_file(), LAST_CHANGE_BYTES_MAX).await;
-        // A power cut may have emptied it.
-        let noted = serde_json::from_str::<(Uuid, LastChange)>(&text).ok();
-        let is_of_use =
-            |(pool, _): &(Uuid, _)| *pool == self.pool.0 && store.has_steady_revisions();
-        let Some((_, noted)) = noted.filter(is_of_use) else { return Ok(false) };
+        let noted = noted_change(&*self.host, self.pool).await;
+        let Some(noted) = noted.filter(|_| store.has_steady_revisions()) else { return Ok(false) };
         let generation = generation(&**store.coordinator(), self.pool).await?.is;
         let (changed, _) =
             store.coordinator().get(&self.pool.changed(), ReadOpts::default()).await?;
@@ -72,8 +68,12 @@ impl Lineage {
         Ok(generation == noted.generation && LastChange { generation, revision }.is_before(&noted))
     }
 
-    fn last_change_file(&self) -> String {
-        format!("{}/coordination/last-change", self.host.dirs().work)
+    /// Why a restored configuration may lack what this node knows, for people.
+    pub async fn missed_by_restore(&self, store: &Store, pool: Pool) -> Result<Option<String>> {
+        let Some(noted) = noted_change(&*self.host, pool).await else { return Ok(None) };
+        let there = generation(&**store.coordinator(), pool).await?;
+        let why = "The pool was restored from a backup on a node that had missed changes which this node knows.";
+        Ok(there.was_restored_without(&noted).then(|| why.to_owned()))
     }
 
     /// Whether the service has the pool that this node was in last as it was then, or a later configuration of it.
@@ -109,7 +109,7 @@ impl Lineage {
     /// Notes what the node goes by, also when it comes into another store; until that is closed.
     pub async fn follow(&self, store: &Store) {
         let mut views = store.followed();
-        let (mut noted, mut noted_change) = (None, None);
+        let (mut noted, mut written_change) = (None, None);
         loop {
             let versioned = views.borrow_and_update().clone();
             // The next start has to find the notes of the later state.
@@ -123,10 +123,10 @@ impl Lineage {
                 noted = Some(now);
             }
             let change = (pool.0, versioned.last_change);
-            if noted_change != Some(change) && store.has_steady_revisions() {
+            if written_change != Some(change) {
                 let text = serde_json::to_vec(&change).expect("numbers and ids");
-                match self.host.write(&self.last_change_file(), &text).await {
-                    Ok(()) => noted_change = Some(change),
+                match self.host.write(&last_change_file(&*self.host), &text).await {
+                    Ok(()) => written_change = Some(change),
                     Err(error) => tracing::debug!(%error, "the pool's last change is not noted"),
                 }
             }
@@ -159,6 +159,17 @@ impl Lineage {
     }
 }
 
+fn last_change_file(host: &dyn Host) -> String {
+    format!("{}/coordination/last-change", host.dirs().work)
+}
+
+/// The last change of `pool` that this node has followed. A power cut may have emptied the note.
+pub(super) async fn noted_change(host: &dyn Host, pool: Pool) -> Option<LastChange> {
+    let text = host.text_of(&last_change_file(host), LAST_CHANGE_BYTES_MAX).await;
+    let (noted_pool, change) = serde_json::from_str::<(Uuid, LastChange)>(&text).ok()?;
+    (noted_pool == pool.0).then_some(change)
+}
+
 /// What would become of everything that the service and the files do not have alike.
 pub(super) fn differences(versioned: &VersionedView, files: &Loaded) -> Vec<String> {
     let (view, op_version) = (&versioned.view, versioned.view.op_version());
@@ -167,9 +178,10 @@ pub(super) fn differences(versioned: &VersionedView, files: &Loaded) -> Vec<Stri
     for (name, there) in view.volumes.iter() {
         match files.view.volumes.get(name) {
             Some(here) if is_alike(here, there, op_version) => {}
-            Some(here) => {
-                told.push(difference(&format!("volume {name}"), &whole(here), &whole(there)))
-            }
+            Some(here) => told.push(
+                difference(&format!("volume {name}"), &whole(here), &whole(there))
+                    + &risks(here, there),
+            ),
             None if files.lost.contains(name) => {}
             None => told.push(format!("volume {name}\n  {ONLY_THERE}")),
         }

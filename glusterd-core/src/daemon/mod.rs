@@ -34,6 +34,7 @@ mod relocate;
 mod renamed_volumes;
 mod replace;
 mod restore;
+mod restored_volume;
 mod security;
 mod status;
 mod takeover;

@@ -16,7 +16,7 @@ use crate::boot::{CoordinatorCommand, Settings};
 use crate::membership::{noted_generation, noted_node, noted_pool};
 use crate::model::{NodeId, set_daemon_port};
 use crate::store::transfer::{Records, alive, generation, pools, set_generation, set_members};
-use crate::store::{Generation, GenerationId, Pool};
+use crate::store::{Generation, GenerationId, LastChange, Pool};
 use anyhow::{Context, bail, ensure};
 use coord_api::{Coordinator, ErrorKind, without_parameters};
 use serde_json::json;
@@ -121,7 +121,7 @@ impl Relocation {
         let there = to.generation(pool).await?;
         let is_done = changed == 0 && left.moved_to.is_some() && there.parent == left.is.id;
         if !is_done {
-            self.begin_generation(&to, pool, [left.is, there.is]).await?;
+            self.begin_generation(&to, pool, [left.is, there.is], None).await?;
             // One service may have several names: then the pool is where it was.
             if from.generation(pool).await?.is != to.generation(pool).await?.is {
                 let left = Generation { moved_to: Some(target.to_owned()), ..left };
@@ -225,9 +225,11 @@ impl Relocation {
         service: &NamedService<'_>,
         pool: Pool,
         known: [GenerationId; 2],
+        restored_after: Option<LastChange>,
     ) -> anyhow::Result<()> {
         let noted = noted_generation(&self.settings.workdir, pool);
-        let next = Generation::after(known.into_iter().chain(noted));
+        let next =
+            Generation { restored_after, ..Generation::after(known.into_iter().chain(noted)) };
         let written = set_generation(&*service.store, pool, &next).await;
         written.with_context(|| service.url.to_owned())
     }

@@ -3,18 +3,20 @@
 use super::address::stopped_store;
 use super::answer::CommandAnswer;
 use super::backup::{
-    OptionDifference, RestoredVolumes, count_as_newer, count_pool_options_as_newer,
-    keep_forced_quorums, keep_names, keep_others, keep_snapshots, volume_names,
+    count_as_newer, count_pool_options_as_newer, drop_restored_snapshots, keep_forced_quorums,
+    keep_names, keep_others, keep_snapshots, stop_removals, told_removal, volume_names,
 };
 use super::dump_file::load;
 use super::force::nobody_has_gone_on;
+use super::lineage::noted_change;
 use super::machine::machine;
 use super::relocate::{LOCAL, Relocation};
+use super::restored_volume::{OptionDifference, RestoredVolumes};
 use crate::membership::{Identity, IdentityFiles, noted_generation, noted_node, noted_pool};
 use crate::mirror::Mirror;
 use crate::model::{HostRename, NodeId, SnapshotName, VolumeName};
 use crate::store::transfer::Records;
-use crate::store::{Pool, PoolMembership};
+use crate::store::{LastChange, Pool, PoolMembership};
 use anyhow::{Context, anyhow, bail};
 use coord_api::ErrorKind;
 use serde_json::json;
@@ -61,7 +63,7 @@ impl Relocation {
         }
         let changed = self.write(&service, &records, node, replace).await?;
         let there = service.generation(records.pool).await?;
-        self.begin_generation(&service, records.pool, [there.is; 2]).await?;
+        self.begin_generation(&service, records.pool, [there.is; 2], kept.after).await?;
         service.close().await;
         if let Some(node) = node {
             self.note_pool(node, records.pool).await?;
@@ -75,17 +77,15 @@ impl Relocation {
             false => "",
         };
         let (pool, kept_text) = (records.pool.0, kept.told());
-        let snapshots: Vec<&str> = kept.snapshots.iter().map(SnapshotName::as_str).collect();
-        let (renamed, returned, revived) = (&kept.renamed, &kept.returned, &kept.revived);
-        let (options, stopped) = (&kept.options, &kept.stopped_removals);
-        let kept: Vec<&str> = kept.volumes.iter().map(VolumeName::as_str).collect();
+        let volumes = &kept.volumes;
         Ok(CommandAnswer {
             text: format!(
                 "pool {pool}: {count} records, {changed} of them written to {url}, compared: equal\n{kept_text}{next}"
             ),
-            fields: json!({"pool": pool, "records": count, "written": changed, "to": url, "kept": kept,
-                "kept_snapshots": snapshots, "renamed": renamed, "returned": returned, "revived": revived,
-                "options": options, "stopped_removals": stopped, "next": next.trim_end()}),
+            fields: json!({"pool": pool, "records": count, "written": changed, "to": url, "kept": volumes.kept,
+                "kept_snapshots": kept.snapshots, "renamed": kept.renamed, "returned": kept.returned, "revived": kept.revived,
+                "revived_snapshots": kept.revived_snapshots, "options": volumes.options, "started": volumes.started,
+                "stopped_removals": kept.stopped_removals, "stopped_sessions": volumes.stopped_sessions, "next": next.trim_end()}),
         })
     }
 
@@ -96,35 +96,32 @@ impl Relocation {
         records: &mut Records,
         is_own_pool: bool,
     ) -> anyhow::Result<KeptAtRestore> {
-        let mirror = Mirror::new(self.settings.workdir.clone(), None);
+        let (host, mirror) =
+            (machine(&self.settings), Mirror::new(self.settings.workdir.clone(), None));
         let files = tokio::task::spawn_blocking(move || mirror.load(NodeId::fresh())).await?.view;
         let renamed = keep_names(records, &files);
-        let RestoredVolumes { kept: mut volumes, mut options, stopped_removals } =
-            count_as_newer(records, &files.volumes);
-        let mut snapshots = BTreeSet::new();
+        let volumes = count_as_newer(records, &files.volumes);
+        let mut kept = KeptAtRestore { renamed, volumes, ..KeptAtRestore::default() };
         if is_own_pool {
-            volumes.extend(keep_others(records, files.volumes.values()));
-            snapshots = keep_snapshots(records, files.snapshots.values());
+            kept.volumes.kept.extend(keep_others(records, files.volumes.values()));
+            kept.snapshots = keep_snapshots(records, files.snapshots.values());
         }
-        let (mut returned, mut revived) = (Vec::new(), Vec::new());
+        kept.stopped_removals = stop_removals(records);
         // A node that has lost its files knows of no peers, and so of none that has gone.
-        if is_own_pool && (files.others().next().is_some() || !files.volumes.is_empty()) {
-            let me = noted_node(&machine(&self.settings)).await;
+        if files.others().next().is_none() && files.volumes.is_empty() {
+            kept.after = Some(LastChange::default());
+        } else if is_own_pool {
+            let me = noted_node(&host).await;
             let has_gone = |node: &NodeId| !files.peers.contains_key(node) && Some(*node) != me;
             let gone = records.nodes().into_iter().filter(|(node, _)| has_gone(node));
-            returned.extend(gone.filter_map(|(_, names)| names.into_iter().next()));
-            revived.extend(volume_names(records).filter(|name| !files.volumes.contains_key(name)));
-            options.extend(count_pool_options_as_newer(records, &files.global));
+            kept.returned.extend(gone.filter_map(|(_, names)| names.into_iter().next()));
+            kept.revived
+                .extend(volume_names(records).filter(|name| !files.volumes.contains_key(name)));
+            kept.revived_snapshots = drop_restored_snapshots(records, &files);
+            kept.volumes.options.extend(count_pool_options_as_newer(records, &files.global));
+            kept.after = noted_change(&host, records.pool).await;
         }
-        Ok(KeptAtRestore {
-            volumes,
-            snapshots,
-            renamed,
-            returned,
-            revived,
-            options,
-            stopped_removals,
-        })
+        Ok(kept)
     }
 
     /// Another node would begin a pool of its own, and set the restored store aside.
@@ -188,48 +185,60 @@ impl Relocation {
 }
 
 /// What stays as it is, whatever the backup says, and who comes back by it.
+#[derive(Default)]
 struct KeptAtRestore {
-    volumes: BTreeSet<VolumeName>,
+    volumes: RestoredVolumes,
     snapshots: BTreeSet<SnapshotName>,
     renamed: Vec<HostRename>,
     /// Names of nodes that were detached since the backup, and are members again.
     returned: Vec<String>,
     /// Volumes that were deleted since the backup, and are there again.
     revived: Vec<VolumeName>,
-    options: Vec<OptionDifference>,
+    revived_snapshots: Vec<SnapshotName>,
     stopped_removals: Vec<VolumeName>,
+    /// The last change that the node's files hold; `None`: it is not known.
+    after: Option<LastChange>,
 }
 
 impl KeptAtRestore {
     fn told(&self) -> String {
-        let volumes = self.volumes.iter().map(|name| {
+        let mut lines = Vec::new();
+        lines.extend(self.volumes.kept.iter().map(|name| {
             format!(
                 "volume {name}: not in the backup, or with other bricks there; it stays as it is\n"
             )
-        });
-        let snapshots = self.snapshots.iter();
-        let snapshots =
-            snapshots.map(|name| format!("snapshot {name}: made since the backup; it stays\n"));
-        let returned = self.returned.iter().map(|name| {
+        }));
+        lines.extend(
+            self.snapshots
+                .iter()
+                .map(|name| format!("snapshot {name}: made since the backup; it stays\n")),
+        );
+        lines.extend(self.renamed.iter().map(|HostRename { from, to, .. }| {
+            format!("node {from}: called {to} since the backup; it keeps that name\n")
+        }));
+        lines.extend(self.returned.iter().map(|name| {
             format!(
                 "node {name}: detached since the backup, and a member again that is known by its address alone; unless it \
                  is to come back, run 'gluster peer detach {name} force' as soon as the daemons run\n"
             )
-        });
-        let renamed = self.renamed.iter().map(|HostRename { from, to, .. }| {
-            format!("node {from}: called {to} since the backup; it keeps that name\n")
-        });
-        let revived = self.revived.iter().map(|name| {
+        }));
+        lines.extend(self.revived.iter().map(|name| {
             format!("volume {name}: deleted since the backup, and there again; unless it is to come back, stop and delete it\n")
-        });
-        let stopped = self.stopped_removals.iter().map(|name| {
-            format!(
-                "volume {name}: bricks were being removed at the backup, and may have got files again since; the removal \
-                 is stopped, and 'gluster volume remove-brick {name} BRICK start' begins it anew\n"
-            )
-        });
-        let lines = volumes.chain(snapshots).chain(renamed).chain(returned).chain(revived);
-        lines.chain(stopped).chain(self.options.iter().map(told_option)).collect()
+        }));
+        lines.extend(self.revived_snapshots.iter().map(|name| {
+            format!("snapshot {name}: not in this node's files, and listed again; if it was deleted, so was its data: delete it again\n")
+        }));
+        lines.extend(
+            self.volumes.started.iter().map(|name| {
+                format!("volume {name}: stopped since the backup, and started again\n")
+            }),
+        );
+        lines.extend(self.stopped_removals.iter().map(told_removal));
+        lines.extend(self.volumes.stopped_sessions.iter().map(|(name, secondary)| {
+            format!("volume {name}: its replication to {secondary} does not run in the backup, and is stopped\n")
+        }));
+        lines.extend(self.volumes.options.iter().map(told_option));
+        lines.concat()
     }
 }
 
@@ -238,7 +247,7 @@ fn told_option(difference: &OptionDifference) -> String {
     let [before, backup] = [before, backup].map(|value| value.as_deref().unwrap_or("unset"));
     match stays {
         true => format!(
-            "volume {volume}: {key} stays {before} (in the backup: {backup}), since its files or its clients depend on that\n"
+            "volume {volume}: {key} stays {before} (in the backup: {backup}), since files, snapshots or clients depend on that\n"
         ),
         false => format!("volume {volume}: {key} was {before}, and is {backup} again\n"),
     }

@@ -57,6 +57,7 @@ pub fn findings(facts: PoolFacts<'_>) -> Vec<Finding> {
         true => facts.servers.lost_masters(facts.view, |node| name_of(facts.view, node)),
         false => facts.servers.lost_servers(),
     });
+    found.extend(server_quorum_lost(facts.view));
     found.extend(no_third_voter(facts));
     found.extend(facts.in_memory.then(kept_in_memory));
     found.extend(releases_differ(facts));
@@ -71,6 +72,23 @@ pub fn findings(facts: PoolFacts<'_>) -> Vec<Finding> {
         found.extend(mounts_missing(volume, facts.reports));
     }
     found
+}
+
+fn server_quorum_lost(view: &View) -> Vec<Finding> {
+    let lost = view
+        .under_server_quorum()
+        .filter(|volume| volume.is_started() && !view.has_server_quorum());
+    let told = |name: &str| {
+        let reason = format!(
+            "Too few nodes are up for the server quorum of {name}, so its bricks are ended"
+        );
+        let remedy = format!(
+            "Bring the missing nodes back. If they do not run elsewhere, 'gluster volume set {name} \
+             cluster.server-quorum-type none' lets the bricks start without them"
+        );
+        of_volume(name, finding("server-quorum-lost", Severity::Error, name, reason, remedy))
+    };
+    lost.map(|volume| told(volume.name.as_str())).collect()
 }
 
 fn name_of(view: &View, node: NodeId) -> String {

@@ -22,6 +22,16 @@ const KEYS: &[&str] = &[
     "features.default-retention-period",
     // It holds up writes while a snapshot is taken.
     "features.barrier",
+    // Snapshots would be deleted, or bricks ended.
+    "user.snapshots",
+    "auto-delete",
+    "snap-max-*",
+    "cluster.server-quorum-*",
+    "cluster.quorum-*",
+    // They tell of a volume, and of exports, that stay.
+    "cluster.enable-shared-storage",
+    "nfs-ganesha",
+    "ganesha.enable",
     // Clients that are mounted could not connect again.
     "client.ssl",
     "server.ssl",
@@ -31,7 +41,7 @@ const KEYS: &[&str] = &[
     "config.transport",
 ];
 
-/// Whether a restore leaves the volume's option as it is.
+/// Whether a restore leaves this option of a volume, or of the pool, as it is.
 pub fn is_bound_to_data(key: &str) -> bool {
     KEYS.iter().any(|it| it.strip_suffix('*').map_or(*it == key, |start| key.starts_with(start)))
 }

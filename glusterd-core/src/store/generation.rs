@@ -24,6 +24,9 @@ pub struct Generation {
     /// The URL of the service that the pool was copied to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved_to: Option<String>,
+    /// It comes from a backup, restored by a node that had followed the pool up to this change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_after: Option<LastChange>,
 }
 
 /// Why a service's configuration does not count for a node.
@@ -48,7 +51,15 @@ impl Generation {
             is: GenerationId { number, id: Uuid::new_v4() },
             parent: last.map_or(Uuid::nil(), |last| last.id),
             moved_to: None,
+            restored_after: None,
         }
+    }
+
+    /// Whether it was restored without knowing of the change `seen`.
+    pub fn was_restored_without(&self, seen: &LastChange) -> bool {
+        let order = |change: &LastChange| (change.generation.number, change.revision);
+        let is_former = seen.generation.number < self.is.number;
+        is_former && self.restored_after.is_some_and(|known| order(&known) < order(seen))
     }
 
     /// `noted`: what the node has followed last, of this pool.

@@ -80,7 +80,11 @@ impl Supervisor {
     ) -> Result<(), String> {
         let volume = view.any_volume(name.as_str()).filter(|volume| !is_mounted(volume));
         let Some(volume) = volume else { return Ok(()) };
-        let bricks = own_mounts(volume, view.me);
+        let mut bricks = own_mounts(volume, view.me);
+        // A snapshot that was restored, and has come back from a backup, names the bricks of a volume.
+        let in_use = view.volumes.values().flat_map(|it| own_mounts(it, view.me));
+        let in_use: BTreeSet<&str> = in_use.map(|brick| brick.path.as_str()).collect();
+        bricks.retain(|brick| !in_use.contains(brick.path.as_str()));
         if !bricks.is_empty() {
             self.remove_run_folder(&self.host.dirs().bricks_run(volume)).await;
         }

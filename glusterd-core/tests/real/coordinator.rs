@@ -134,7 +134,7 @@ fn a_restore_leaves_what_tells_of_the_bricks_contents() {
     for line in [
         "volume v: features.shard stays on (in the backup: unset)",
         "volume v: user.mark was later, and is unset again",
-        "volume all: cluster.server-quorum-ratio was 52",
+        "volume all: cluster.server-quorum-ratio stays 52",
     ] {
         assert!(restored.out.contains(line), "{restored:?}");
     }
@@ -167,4 +167,55 @@ fn a_brick_that_is_added_before_the_restored_node_starts_is_kept() {
     field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
     assert!(field.must(1, "volume info v").contains("node3:/srv/b/v"));
     assert_eq!(field.node(3).sh("pgrep -x glusterfsd").out, brick);
+}
+
+/// A limit of quota raises no version of its volume.
+#[test]
+fn a_restore_on_a_node_that_was_away_is_asked_about() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    for line in ["create v node2:/srv/b/v force", "start v", "quota v enable"] {
+        field.must(1, &format!("volume {line}"));
+    }
+    field.agree(&NODES).unwrap();
+    assert_eq!(coordinator(&field, 1, "dump local: /run/before.json").exit, 0);
+    field.node(1).end("TERM");
+    field.until("a limit is set", SETTLE, |field| {
+        field.gluster(2, "volume quota v limit-usage / 5MB").exit == 0
+    });
+    field.each(&[2, 3], |node| field.node(node).end("TERM"));
+    assert_eq!(coordinator(&field, 1, "restore --replace /run/before.json local:").exit, 0);
+    NODES.iter().for_each(|node| field.start(*node));
+    field.until("node 2 asks", SETTLE, |field| {
+        let asked = coordinator(field, 2, "keep");
+        let asked = format!("{}{}", asked.out, asked.err);
+        asked.contains("a node that had missed changes") && asked.contains("limit=")
+    });
+    assert_eq!(coordinator(&field, 2, "keep files --yes").out, "Done.\n");
+    for node in NODES {
+        field.until("the limit counts, and changes are made", SETTLE, |field| {
+            field.gluster(node, "volume quota v list").out.contains("5.0MB")
+                && field.gluster(node, "volume set v user.mark 1").exit == 0
+        });
+    }
+}
+
+#[test]
+fn a_lost_server_quorum_is_a_finding_with_a_way_out() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    for line in [
+        "create v node1:/srv/b/v force",
+        "start v",
+        "set v cluster.server-quorum-type server",
+        "set all cluster.server-quorum-ratio 90",
+    ] {
+        field.must(1, &format!("volume {line}"));
+    }
+    field.node(3).end("TERM");
+    let is_told =
+        |field: &Field| field.node(1).sh("glusterd health").out.contains("server-quorum-lost");
+    field.until("it is told", SETTLE, is_told);
+    field.must(1, "volume set v cluster.server-quorum-type none");
+    field.until("the brick runs", SETTLE, |field| {
+        !is_told(field) && field.node(1).sh("pgrep -x glusterfsd").exit == 0
+    });
 }

@@ -1,0 +1,135 @@
+//! What a restore makes of a volume that the backup and the node's files both have, with the same bricks.
+//!
+//! Pure. It is the volume as it is, with the options of the backup: its task, limits of quota and replication sessions tell how
+//! things are on the bricks, which no restore sets back.
+
+use super::reconcile::taken_volume;
+use crate::model::{OptionList, ReplicationState, Volume, VolumeName};
+use crate::options::is_bound_to_data;
+use serde::Serialize;
+use std::collections::BTreeSet;
+
+/// What has become of the backup's volumes.
+#[derive(Debug, Default)]
+pub struct RestoredVolumes {
+    /// They have other bricks by now, and stay as they are.
+    pub kept: BTreeSet<VolumeName>,
+    pub options: Vec<OptionDifference>,
+    /// They were stopped, and the backup has them started.
+    pub started: Vec<VolumeName>,
+    /// With the secondary. The backup has them stopped, and may be later than the files.
+    pub stopped_sessions: Vec<(VolumeName, String)>,
+}
+
+/// An option that the backup has otherwise than the pool had it; `None`: it is not set.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+pub struct OptionDifference {
+    /// `all` for an option of the pool.
+    pub volume: String,
+    pub key: String,
+    pub before: Option<String>,
+    pub backup: Option<String>,
+    /// Whether the value of before still counts.
+    pub stays: bool,
+}
+
+impl RestoredVolumes {
+    /// `known` is of the files, and its version is not lower than that of `saved`.
+    pub fn merge(&mut self, saved: &Volume, known: &Volume) -> Volume {
+        let (version, status) = (known.version, saved.status);
+        let mut volume =
+            started_like(Volume { version, status, ..taken_volume(known, Some(saved)) }, known);
+        if volume.is_started() && !known.is_started() {
+            self.started.push(known.name.clone());
+        }
+        volume.op_version = volume.op_version.max(saved.op_version);
+        volume.client_op_version = volume.client_op_version.max(saved.client_op_version);
+        let (options, found) = merged_options(known.name.as_str(), &known.options, &saved.options);
+        volume.options = options;
+        self.options.extend(found);
+        // Limits and sessions change without a new version, so the node may have missed what the backup has.
+        if known.version == saved.version {
+            if saved.quota.version > known.quota.version {
+                volume.quota = saved.quota.clone();
+            }
+            self.stop_sessions(&mut volume, saved);
+        }
+        volume
+    }
+
+    /// A session that was stopped for a failover would overwrite the site that is in use.
+    fn stop_sessions(&mut self, volume: &mut Volume, saved: &Volume) {
+        for session in volume.sessions.iter_mut().filter(|it| it.state == ReplicationState::Started)
+        {
+            let saved = saved.sessions.iter().find(|it| it.secondary == session.secondary);
+            if saved.is_some_and(|it| {
+                matches!(it.state, ReplicationState::Stopped | ReplicationState::Paused)
+            }) {
+                session.state = ReplicationState::Stopped;
+                self.stopped_sessions.push((volume.name.clone(), session.secondary.to_string()));
+            }
+        }
+    }
+}
+
+/// A volume that is started stays started.
+pub fn started_like(mut volume: Volume, known: &Volume) -> Volume {
+    if known.is_started() {
+        (volume.status, volume.start_epoch) = (known.status, volume.start_epoch.max(1));
+    }
+    volume
+}
+
+/// The options of `backup` but for those that have to stay as `before`, and all that differ.
+pub fn merged_options(
+    volume: &str,
+    before: &OptionList,
+    backup: &OptionList,
+) -> (OptionList, Vec<OptionDifference>) {
+    let keys: BTreeSet<&str> = before.iter().chain(backup.iter()).map(|(key, _)| key).collect();
+    let (mut options, mut found) = (backup.clone(), Vec::new());
+    for key in keys.into_iter().filter(|key| before.value(key) != backup.value(key)) {
+        let stays = is_bound_to_data(key);
+        match before.value(key) {
+            _ if !stays => {}
+            Some(value) => options.set(key, value),
+            None => drop(options.remove(key)),
+        }
+        let [before, backup] = [before, backup].map(|list| list.value(key).map(str::to_owned));
+        found.push(OptionDifference {
+            volume: volume.to_owned(),
+            key: key.to_owned(),
+            before,
+            backup,
+            stays,
+        });
+    }
+    (options, found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::ReplicationSession;
+    use crate::supervise::sample;
+
+    #[test]
+    fn at_the_same_version_the_backup_may_be_the_later_one() {
+        let mut saved = Volume { version: 3, ..sample::volume("v", &["/b"]) };
+        let mut known = saved.clone();
+        saved.quota.version = 2;
+        let session = |state| ReplicationSession { state, ..sample::session("h::w") };
+        saved.sessions.push(session(ReplicationState::Stopped));
+        known.sessions.push(session(ReplicationState::Started));
+        let check = |version, want: (u32, ReplicationState, usize)| {
+            let mut done = RestoredVolumes::default();
+            let volume = done.merge(&saved, &Volume { version, ..known.clone() });
+            assert_eq!(
+                (volume.quota.version, volume.sessions[0].state, done.stopped_sessions.len()),
+                want
+            );
+        };
+        check(3, (2, ReplicationState::Stopped, 1));
+        check(4, (0, ReplicationState::Started, 0));
+    }
+}
