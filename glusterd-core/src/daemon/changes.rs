@@ -273,7 +273,13 @@ pub(super) fn risks(files: &Volume, service: &Volume) -> String {
             told.push(format!("'keep {answer}' stops the volume, and its clients fail"));
         }
     }
-    let keys = files.options.iter().chain(service.options.iter()).map(|(key, _)| key);
+    // A volume's first snapshot leaves the barrier's option behind, switched off.
+    let keys = files
+        .options
+        .iter()
+        .chain(service.options.iter())
+        .filter(|it| *it != ("features.barrier", "disable"));
+    let keys = keys.map(|(key, _)| key);
     let differs = |key: &&str| {
         is_bound_to_data(key) && files.options.value(key) != service.options.value(key)
     };

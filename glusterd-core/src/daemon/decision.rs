@@ -60,6 +60,11 @@ const OUTDATED: &str = "Volumes go on as this node's files say, and nothing can 
                         url' to the service that is in use, or go on with this one: 'glusterd \
                         coordinator keep'.";
 
+pub(super) const MISSED_BY_RESTORE: &str =
+    "The pool was restored from a backup on a node that had missed changes which this node knows.";
+const AFTER_RESTORE: &str = "Volumes go on as this node's files say, and nothing can be changed here until an administrator has \
+                             decided: 'glusterd coordinator keep' shows the differences.";
+
 const UNKNOWN: &str = "Volumes go on as this node's files say, and nothing can be changed here. Set '[coordinator] \
                        url' to the service that is in use, or begin with this node's files: 'glusterd \
                        coordinator keep files'.";
@@ -94,7 +99,8 @@ impl Decisions {
             }
             Question::Outdated { why, differences } => {
                 let told = differences.iter().map(|one| format!("{one}\n")).collect::<String>();
-                (format!("{why}\n{told}"), format!("{why} {OUTDATED}"))
+                let advice = if why == MISSED_BY_RESTORE { AFTER_RESTORE } else { OUTDATED };
+                (format!("{why}\n{told}"), format!("{why} {advice}"))
             }
         };
         if self.read(UNDECIDED).await.as_deref() != Some(&text) {

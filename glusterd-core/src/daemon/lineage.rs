@@ -2,6 +2,7 @@
 //! the pool moved to another service. See docs/decisions/0071.
 
 use super::changes::{as_service, difference, risks};
+use super::decision::MISSED_BY_RESTORE;
 use super::reconcile::{taken_options, taken_volume};
 use crate::boot::Side;
 use crate::host::Host;
@@ -72,8 +73,7 @@ impl Lineage {
     pub async fn missed_by_restore(&self, store: &Store, pool: Pool) -> Result<Option<String>> {
         let Some(noted) = noted_change(&*self.host, pool).await else { return Ok(None) };
         let there = generation(&**store.coordinator(), pool).await?;
-        let why = "The pool was restored from a backup on a node that had missed changes which this node knows.";
-        Ok(there.was_restored_without(&noted).then(|| why.to_owned()))
+        Ok(there.was_restored_without(&noted).then(|| MISSED_BY_RESTORE.to_owned()))
     }
 
     /// Whether the service has the pool that this node was in last as it was then, or a later configuration of it.
@@ -97,7 +97,12 @@ impl Lineage {
         side: Side,
     ) -> Result<Vec<Edit>> {
         let there = generation(&**store.coordinator(), versioned.pool).await?;
-        let next = Generation::after([there.is].into_iter().chain(self.noted));
+        let mut next = Generation::after([there.is].into_iter().chain(self.noted));
+        next.restores = there.restores;
+        noted_change(&*self.host, versioned.pool)
+            .await
+            .into_iter()
+            .for_each(|seen| next.accept(seen));
         let mut edits = match side {
             Side::Files => as_files(versioned, files),
             Side::Service => as_there(versioned, files),
@@ -177,7 +182,13 @@ pub(super) fn differences(versioned: &VersionedView, files: &Loaded) -> Vec<Stri
     let mut told = Vec::new();
     for (name, there) in view.volumes.iter() {
         match files.view.volumes.get(name) {
-            Some(here) if is_alike(here, there, op_version) => {}
+            // A restore raises the version, and may leave all else.
+            Some(here)
+                if is_alike(
+                    &Volume { version: here.version.max(there.version), ..(**here).clone() },
+                    there,
+                    op_version,
+                ) => {}
             Some(here) => told.push(
                 difference(&format!("volume {name}"), &whole(here), &whole(there))
                     + &risks(here, there),

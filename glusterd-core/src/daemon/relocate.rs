@@ -16,7 +16,7 @@ use crate::boot::{CoordinatorCommand, Settings};
 use crate::membership::{noted_generation, noted_node, noted_pool};
 use crate::model::{NodeId, set_daemon_port};
 use crate::store::transfer::{Records, alive, generation, pools, set_generation, set_members};
-use crate::store::{Generation, GenerationId, LastChange, Pool};
+use crate::store::{Generation, LastChange, Pool};
 use anyhow::{Context, bail, ensure};
 use coord_api::{Coordinator, ErrorKind, without_parameters};
 use serde_json::json;
@@ -121,7 +121,7 @@ impl Relocation {
         let there = to.generation(pool).await?;
         let is_done = changed == 0 && left.moved_to.is_some() && there.parent == left.is.id;
         if !is_done {
-            self.begin_generation(&to, pool, [left.is, there.is], None).await?;
+            self.begin_generation(&to, pool, [&left, &there], None).await?;
             // One service may have several names: then the pool is where it was.
             if from.generation(pool).await?.is != to.generation(pool).await?.is {
                 let left = Generation { moved_to: Some(target.to_owned()), ..left };
@@ -219,17 +219,18 @@ impl Relocation {
     }
 
     /// What the service has is the pool's latest configuration from now on: later than `known`, and
-    /// than what this node has used.
+    /// than what this node has used. The first of `known` is the one that it continues.
     pub(super) async fn begin_generation(
         &self,
         service: &NamedService<'_>,
         pool: Pool,
-        known: [GenerationId; 2],
+        known: [&Generation; 2],
         restored_after: Option<LastChange>,
     ) -> anyhow::Result<()> {
         let noted = noted_generation(&self.settings.workdir, pool);
-        let next =
-            Generation { restored_after, ..Generation::after(known.into_iter().chain(noted)) };
+        let mut next = Generation::after(known.iter().map(|known| known.is).chain(noted));
+        next.restores.clone_from(&known[0].restores);
+        restored_after.into_iter().for_each(|after| next.note_restore(after));
         let written = set_generation(&*service.store, pool, &next).await;
         written.with_context(|| service.url.to_owned())
     }

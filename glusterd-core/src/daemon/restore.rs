@@ -63,7 +63,7 @@ impl Relocation {
         }
         let changed = self.write(&service, &records, node, replace).await?;
         let there = service.generation(records.pool).await?;
-        self.begin_generation(&service, records.pool, [there.is; 2], kept.after).await?;
+        self.begin_generation(&service, records.pool, [&there; 2], kept.after).await?;
         service.close().await;
         if let Some(node) = node {
             self.note_pool(node, records.pool).await?;
@@ -107,8 +107,9 @@ impl Relocation {
             kept.snapshots = keep_snapshots(records, files.snapshots.values());
         }
         kept.stopped_removals = stop_removals(records);
-        // A node that has lost its files knows of no peers, and so of none that has gone.
-        if files.others().next().is_none() && files.volumes.is_empty() {
+        // A node that has lost its files knows of no peers, and so of none that has gone. One that was alone may have deleted all.
+        let is_alone = is_own_pool && records.nodes().len() <= 1;
+        if files.others().next().is_none() && files.volumes.is_empty() && !is_alone {
             kept.after = Some(LastChange::default());
         } else if is_own_pool {
             let me = noted_node(&host).await;

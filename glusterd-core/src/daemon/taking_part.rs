@@ -3,6 +3,7 @@
 use super::parts::DaemonParts;
 use crate::health::{ClientCounter, ReportSource, keep_registered};
 use crate::membership::{self, Announcement};
+use crate::ops::hold_beside_other_stores;
 use crate::tasks::{keep_task_counts, lead_upkeep, start_late_bricks, tend_sessions};
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +27,7 @@ impl DaemonParts {
             tokio::spawn(membership::follow_names(self.store.clone(), own.clone(), host.clone()));
             let (store, here) = (self.store.clone(), self.local.calling_end.clone());
             tokio::spawn(membership::look_for_others(store, own.clone(), host.clone(), here));
+            tokio::spawn(hold_beside_other_stores(self.local.clone()));
         }
         tokio::spawn(self.sampler.clone().run());
         tokio::spawn(tend_sessions(self.local.clone(), self.health.clone()));

@@ -8,7 +8,7 @@
 
 use super::gone_on::hold_if_moved;
 use super::invite::{CallingEnd, cause};
-use super::missing::{self, PeerPresence, Presence, is_candidate, majority_of};
+use super::missing::{self, NO_MEMBER, PeerPresence, Presence, is_candidate, majority_of};
 use super::own_store::is_free;
 use super::visit::{Visited, visits};
 use super::vote::BeginVote;
@@ -186,7 +186,10 @@ impl PoolBootstrap {
         match remote.request_invitation(files.me).await {
             Ok(()) => self.arrived(files).await,
             Err(error) => {
-                found.peer.presence = Presence::OtherPool(cause(&error));
+                found.peer.presence = match cause(&error) {
+                    why if why == NO_MEMBER => Presence::OtherPool(why),
+                    why => Presence::NotLetIn(why),
+                };
                 false
             }
         }

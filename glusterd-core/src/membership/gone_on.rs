@@ -147,6 +147,9 @@ pub async fn hold_if_moved(
 fn member_elsewhere(cause: HoldCause) -> Option<NodeId> {
     match cause {
         HoldCause::OtherService(node) => Some(node),
-        HoldCause::StockMember(_) | HoldCause::Copy | HoldCause::SetBack => None,
+        HoldCause::StockMember(_)
+        | HoldCause::Copy
+        | HoldCause::SetBack
+        | HoldCause::OtherStore => None,
     }
 }

@@ -4,6 +4,7 @@
 use super::bootstrap::BootstrapState;
 use super::invite::{CallingEnd, RemoteDaemon, cause};
 use super::members::Members;
+use super::missing::NO_MEMBER;
 use super::own_store::{OwnStore, carried_records, is_free};
 use crate::host::{Host, OperatorEvent};
 use crate::model::{NodeId, daemon_port};
@@ -102,7 +103,7 @@ impl JoinResponder {
         let own = self.own.as_ref().ok_or(NOT_BUILT_IN)?;
         let view = self.store.view();
         let lost = NodeId::parse(node).and_then(|id| view.others().find(|peer| peer.id == id));
-        let lost = lost.ok_or("it is not a member of this pool")?;
+        let lost = lost.ok_or(NO_MEMBER)?;
         if !self.is_ready() {
             return Err("this node has yet to take over what is on disk".to_owned());
         }

@@ -26,9 +26,14 @@ pub enum Presence {
     OtherNode(String),
     /// It has begun, and does not let this node in for this reason.
     OtherPool(String),
+    /// It has begun the pool with this node as a member, and does not let it in yet for this reason.
+    NotLetIn(String),
     /// It waits, but not for this node.
     NoVote(String),
 }
+
+/// The one refusal of an invitation after which the asking node may begin a pool. That node knows it by this text.
+pub(super) const NO_MEMBER: &str = "it is not a member of this pool";
 
 /// A peer, and the name by which it was looked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,13 +59,18 @@ fn are_elsewhere(peers: &[PeerPresence]) -> bool {
     peers.iter().any(|peer| peer.presence == Presence::OtherService)
 }
 
-/// Whether it is this node that asks the others for their votes: enough are there, none of them is elsewhere, and it has
+/// Whether one of the peers has the pool already: another beginning would split it.
+fn has_begun(peers: &[PeerPresence]) -> bool {
+    peers.iter().any(|peer| matches!(peer.presence, Presence::Begun | Presence::NotLetIn(_)))
+}
+
+/// Whether it is this node that asks the others for their votes: enough are there, none of them is elsewhere or has begun, and it has
 /// the lowest uuid. Of those with a lower one, `passed` have had their time: they may not find the others.
 pub fn is_candidate(me: NodeId, peers: &[PeerPresence], passed: usize) -> bool {
     let waiting = || peers.iter().filter(|peer| peer.waits());
     let before = waiting().filter(|peer| peer.node < me).count();
     let are_enough = waiting().count() + 1 >= majority_of(peers.len() + 1);
-    are_enough && before <= passed && !are_elsewhere(peers)
+    are_enough && before <= passed && !are_elsewhere(peers) && !has_begun(peers)
 }
 
 /// Why this node waits, a sentence for each peer that is missing, and what ends it.
@@ -68,6 +78,7 @@ pub fn explain(peers: &[PeerPresence]) -> String {
     let members = peers.len() + 1;
     let until = match are_elsewhere(peers) {
         true => "while others use another coordination service.".to_owned(),
+        false if has_begun(peers) => "until those who have begun let it in.".to_owned(),
         false => format!("until {} of {members} nodes are there.", majority_of(members)),
     };
     let mut text = format!(
@@ -113,7 +124,9 @@ pub fn reason(peer: &PeerPresence) -> String {
             format!("{name} leads to another node, {node}, and not to {}.", peer.node)
         }
         Presence::NoVote(why) => format!("{name} does not vote for this node: {why}."),
-        Presence::OtherPool(why) => format!("{name} is in a pool that has begun: {why}."),
+        Presence::OtherPool(why) | Presence::NotLetIn(why) => {
+            format!("{name} is in a pool that has begun: {why}.")
+        }
     }
 }
 
@@ -129,6 +142,15 @@ mod tests {
             presence: presence.clone(),
         };
         standings.iter().enumerate().map(peer).collect()
+    }
+
+    #[test]
+    fn nobody_begins_beside_a_peer_that_has_the_pool() {
+        let begins = |other: Presence| {
+            is_candidate(NodeId(Uuid::from_u128(1)), &peers(&[Presence::Waits, other]), 0)
+        };
+        assert!(!begins(Presence::NotLetIn("it is here".into())) && !begins(Presence::Begun));
+        assert!(begins(Presence::OtherPool("no member".into())));
     }
 
     #[test]

@@ -15,6 +15,7 @@ impl LocalNode {
             free_bytes: usage.ok().and_then(Result::ok).map(|usage| usage.free_bytes),
             time_s: self.host.unix_time_s(),
             revision: self.store.view().revision,
+            store: self.working_store(),
         }
     }
 }

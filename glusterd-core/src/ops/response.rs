@@ -218,6 +218,8 @@ pub struct MachineFacts {
     pub free_bytes: Option<u64>,
     /// Of the coordination service, the last that the node has read.
     pub revision: u64,
+    /// The pool and the built-in store in which the node could make changes now.
+    pub store: Option<(Uuid, Uuid)>,
 }
 
 /// A rebalance or brick removal as one node sees it.

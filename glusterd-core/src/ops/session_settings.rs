@@ -14,6 +14,8 @@ const YEAR_S: i64 = 365 * 24 * 60 * 60;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SettingCheck {
     Fits,
+    /// With the value that it has unless it is set.
+    Default,
     Unknown,
     /// It follows from other things, and can only be read.
     Fixed,
@@ -26,12 +28,18 @@ pub enum SettingCheck {
 /// Without a value only the name is looked at.
 pub fn check_setting(conf: &str, name: &str, value: Option<&str>) -> SettingCheck {
     let Some(rules) = section(conf, name) else { return SettingCheck::Unknown };
-    if rules.get("configurable").is_some_and(|text| text.eq_ignore_ascii_case("false")) {
+    // `gsyncd` takes them all the same, and works with other logs.
+    let is_log = name.replace('_', "-").ends_with("log-file");
+    if !is_log && rules.get("configurable").is_some_and(|text| text.eq_ignore_ascii_case("false")) {
         return SettingCheck::Fixed;
     }
     let Some(value) = value else { return SettingCheck::Fits };
     if value.len() > VALUE_BYTES_MAX || value.contains(char::is_control) {
         return SettingCheck::Unfit;
+    }
+    // A checkpoint's 0 stands for none, and cannot be set.
+    if rules.get("value") == Some(&value) && rules.get("validation") != Some(&"unixtime") {
+        return SettingCheck::Default;
     }
     let number = value.parse::<i64>().ok();
     let bound = |key: &str| rules.get(key).and_then(|text| text.parse::<i64>().ok());
@@ -74,7 +82,8 @@ mod tests {
     const CONF: &str = "[__meta__]\nversion = 4.0\n\n[pid-file]\nvalue=x\nconfigurable=false\n\n\
         [checkpoint]\nvalue=0\nvalidation=unixtime\n\n[sync-method]\nvalidation=choice\n\
         allowed_values=tarssh,rsync\n\n[sync-jobs]\nvalidation=minmax\nmin=1\nmax=100\n\n\
-        [access-mount]\nvalidation=bool\n\n[ssh-command]\nvalidation=execpath\n\n\
+        [access-mount]\nvalidation=bool\n\n[ssh-command]\nvalue=ssh\nvalidation=execpath\n\n\
+        [log-file]\nconfigurable=false\n\n\
         [rsync-options]\nvalue=\n";
 
     #[test]
@@ -96,6 +105,8 @@ mod tests {
         check("checkpoint", Some("1700000000"), Fits);
         check("checkpoint", Some("0"), Unfit);
         check("ssh-command", Some("/usr/bin/ssh"), Program);
+        check("ssh-command", Some("ssh"), Default);
+        check("log_file", Some("/var/log/g.log"), Fits);
         check("rsync-options", Some("--bwlimit=100"), Fits);
         check("rsync-options", Some("a\n[vars]"), Unfit);
     }

@@ -24,9 +24,27 @@ pub struct Generation {
     /// The URL of the service that the pool was copied to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved_to: Option<String>,
-    /// It comes from a backup, restored by a node that had followed the pool up to this change.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub restored_after: Option<LastChange>,
+    /// The latest restores of a backup that have led to it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restores: Vec<BackupRestore>,
+}
+
+/// Nodes stay away for fewer restores than that.
+const RESTORES_MAX: usize = 16;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupRestore {
+    /// The number of the generation that it has made.
+    pub into: u32,
+    /// The last change that the restoring node had followed, or that somebody has decided on since.
+    pub after: LastChange,
+}
+
+impl BackupRestore {
+    fn has_missed(&self, seen: &LastChange) -> bool {
+        let order = |change: &LastChange| (change.generation.number, change.revision);
+        seen.generation.number < self.into && order(&self.after) < order(seen)
+    }
 }
 
 /// Why a service's configuration does not count for a node.
@@ -51,15 +69,25 @@ impl Generation {
             is: GenerationId { number, id: Uuid::new_v4() },
             parent: last.map_or(Uuid::nil(), |last| last.id),
             moved_to: None,
-            restored_after: None,
+            restores: Vec::new(),
         }
+    }
+
+    /// It comes from a backup, restored by a node that had followed the pool up to `after`.
+    pub fn note_restore(&mut self, after: LastChange) {
+        self.restores.push(BackupRestore { into: self.is.number, after });
+        self.restores.drain(..self.restores.len().saturating_sub(RESTORES_MAX));
     }
 
     /// Whether it was restored without knowing of the change `seen`.
     pub fn was_restored_without(&self, seen: &LastChange) -> bool {
-        let order = |change: &LastChange| (change.generation.number, change.revision);
-        let is_former = seen.generation.number < self.is.number;
-        is_former && self.restored_after.is_some_and(|known| order(&known) < order(seen))
+        self.restores.iter().any(|restore| restore.has_missed(seen))
+    }
+
+    /// Somebody has decided on the changes up to `seen`. Nodes that know later ones still have to ask.
+    pub fn accept(&mut self, seen: LastChange) {
+        let missed = self.restores.iter_mut().filter(|restore| restore.has_missed(&seen));
+        missed.for_each(|restore| restore.after = seen);
     }
 
     /// `noted`: what the node has followed last, of this pool.
@@ -97,6 +125,28 @@ impl LastChange {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn what_a_restore_has_missed_outlasts_others_and_decisions_on_less() {
+        let change = |number, revision| LastChange {
+            generation: GenerationId { number, id: Uuid::nil() },
+            revision,
+        };
+        let mut first = Generation::after([change(1, 0).generation]);
+        first.note_restore(change(1, 10));
+        let mut second = Generation { restores: first.restores, ..Generation::after([first.is]) };
+        second.note_restore(change(2, 50));
+        let seen = [change(1, 10), change(1, 11), change(1, 12), change(2, 50), change(3, 60)];
+        assert_eq!(
+            seen.map(|it| second.was_restored_without(&it)),
+            [false, true, true, false, false]
+        );
+        second.accept(change(1, 11));
+        assert_eq!(
+            seen.map(|it| second.was_restored_without(&it)),
+            [false, false, true, false, false]
+        );
+    }
 
     #[test]
     fn only_the_latest_counts() {

@@ -44,6 +44,8 @@ pub enum HoldCause {
     SetBack,
     /// This member changes the pool by another coordination service.
     OtherService(NodeId),
+    /// Members change the pool in another built-in store.
+    OtherStore,
     /// This member is back at stock's daemon and has changed the pool there.
     StockMember(NodeId),
     /// Another machine is this node.

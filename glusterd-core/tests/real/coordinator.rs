@@ -3,7 +3,7 @@
 
 use super::arrival;
 use super::field::{Backend, Field, Plan, SETTLE};
-use super::sandbox::Done;
+use super::sandbox::{Done, Kind, Sandbox};
 use super::writer::Writer;
 
 const NODES: [usize; 3] = [1, 2, 3];
@@ -218,4 +218,51 @@ fn a_lost_server_quorum_is_a_finding_with_a_way_out() {
     field.until("the brick runs", SETTLE, |field| {
         !is_told(field) && field.node(1).sh("pgrep -x glusterfsd").exit == 0
     });
+}
+
+#[test]
+fn a_single_node_gets_its_only_volume_back() {
+    let node = Sandbox::started(Kind::Ours);
+    node.must("volume create v node1:/srv/b/v force");
+    assert_eq!(node.sh("glusterd coordinator dump local: /run/before.json").exit, 0);
+    node.must("volume delete v");
+    node.end("TERM");
+    let restored = node.sh("glusterd coordinator restore --replace /run/before.json local:");
+    assert!(restored.out.contains("volume v: deleted since the backup"), "{restored:?}");
+    node.start();
+    node.must("volume start v");
+}
+
+#[test]
+fn after_a_restore_on_two_nodes_neither_store_is_changed_until_one_is_given_up() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.agree(&NODES).unwrap();
+    let bricks = || field.each(&NODES, |node| field.node(node).sh("pgrep -x glusterfsd").out);
+    let ran = bricks();
+    field.each(&[1, 2], |node| coordinator(&field, node, "dump local: /run/before.json"));
+    field.each(&NODES, |node| field.node(node).end("TERM"));
+    for node in [1, 2] {
+        assert_eq!(coordinator(&field, node, "restore --replace /run/before.json local:").exit, 0);
+    }
+    field.each(&[1, 2], |node| field.start(node));
+    for node in [1, 2] {
+        field.until("changes are refused", SETTLE, |field| {
+            coordinator(field, node, "status").out.contains("two built-in stores")
+        });
+        assert!(
+            field.gluster(node, "volume set v user.mark 1").err.contains("two built-in stores")
+        );
+    }
+    field.node(2).end("TERM");
+    field.node(2).sh("mv /var/lib/glusterd/coordination/local /run/given-up");
+    field.each(&[2, 3], |node| field.start(node));
+    field.until("all make changes", SETTLE, |field| {
+        field.gluster(1, "peer probe node2");
+        coordinator(field, 2, "keep service --yes");
+        NODES.iter().all(|node| field.gluster(*node, "volume set v user.mark 2").exit == 0)
+    });
+    field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    assert_eq!(bricks(), ran);
 }

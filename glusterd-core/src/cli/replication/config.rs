@@ -73,8 +73,9 @@ impl ConfigureSession {
         Refusal::staged(text).with_ret(-BAD_VALUE)
     }
 
-    async fn check(&self, cx: &PlanContext<'_>) -> Result<(), Refusal> {
-        let Some(name) = self.name() else { return Ok(()) };
+    /// Whether the value is the setting's default.
+    async fn check(&self, cx: &PlanContext<'_>) -> Result<bool, Refusal> {
+        let Some(name) = self.name() else { return Ok(false) };
         let plain = name.replace('_', "-");
         let changes = !matches!(self.config, SessionConfig::Get(_));
         if changes && RESERVED.contains(&plain.as_str()) {
@@ -90,21 +91,26 @@ impl ConfigureSession {
         if found == SettingCheck::Unknown || found == SettingCheck::Fixed && changes {
             return Err(Refusal::staged("Invalid option"));
         }
-        let Some(value) = value else { return Ok(()) };
+        let Some(value) = value else { return Ok(false) };
         let words = VALUES.iter().find(|(key, _)| *key == plain).map(|(_, words)| *words);
         let is_word = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(&value));
         if words.is_some_and(|words| !is_word(words)) {
             return Err(Refusal::staged(format!("Invalid value({value}) for option {name}")));
         }
-        if found == SettingCheck::Fits { Ok(()) } else { Err(self.failed("set")) }
+        match found {
+            SettingCheck::Fits | SettingCheck::Default => Ok(found == SettingCheck::Default),
+            _ => Err(self.failed("set")),
+        }
     }
 
     /// What is said, and whether anything has changed.
-    fn apply(&self, session: &mut ReplicationSession) -> (&'static str, bool) {
+    fn apply(&self, session: &mut ReplicationSession, is_default: bool) -> (&'static str, bool) {
         match &self.config {
             SessionConfig::Get(_) => ("", false),
             SessionConfig::Set(name, value) => {
-                let changes = session.set(&name.replace('_', "-"), Some(value));
+                let name = name.replace('_', "-");
+                let is_so = is_default && session.setting(&name).is_none();
+                let changes = !is_so && session.set(&name, Some(value));
                 (if changes { "config-set successful" } else { "" }, changes)
             }
             SessionConfig::Reset(name) => {
@@ -124,13 +130,14 @@ impl Operation for ConfigureSession {
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let volume = self.named.volume(cx.view)?;
         let session = self.named.find(volume)?;
-        self.check(cx).await?;
+        let is_default = self.check(cx).await?;
         let work = cx.node.workdir.display();
         put_workdir(cx, reply);
         let folder = session.secondary.folder(&volume.name);
         reply.set_str("conf_path", format!("{work}/geo-replication/{folder}/gsyncd.conf"));
         let mut said = ("", false);
-        let after = changed(volume, session.number, |session| said = self.apply(session));
+        let after =
+            changed(volume, session.number, |session| said = self.apply(session, is_default));
         let (text, changes) = said;
         match (changes, text) {
             (false, "") => Ok(None),

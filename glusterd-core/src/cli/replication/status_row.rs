@@ -8,6 +8,9 @@ use chrono::{DateTime, Local};
 
 const NONE: &str = "N/A";
 const ACTIVE: &str = "Active";
+/// Stock has no row for a node that is away, and its tools put in one with this word. With any other they take a checkpoint for
+/// complete without that brick's files.
+const OFFLINE: &str = "Offline";
 const NODE_SILENT: &str = "No news from node";
 /// Bytes of each text on the wire, and of the brick's path.
 const TEXT_BYTES: usize = 255;
@@ -70,8 +73,9 @@ impl StatusRow {
     ) -> StatusRow {
         let trouble = Some(NODE_SILENT.to_owned());
         let unheard = BrickWorker { node: brick.host.clone(), trouble, ..BrickWorker::default() };
+        let status = worker.map_or_else(|| OFFLINE.to_owned(), |worker| status(session, worker));
         let worker = worker.unwrap_or(&unheard);
-        let (report, status) = (&worker.report, status(session, worker));
+        let report = &worker.report;
         let is_active = status == ACTIVE;
         let if_active = |text: &str| if is_active { text.to_owned() } else { NONE.to_owned() };
         let time_if_active = |time: u64| ShownTime::of(if is_active { time } else { 0 });
@@ -237,7 +241,7 @@ mod tests {
         let mut session = sample::session("node3::sv");
         session.state = ReplicationState::Started;
         let row = StatusRow::new(&volume, &session, &volume.bricks[0], None, "node3::sv");
-        assert_eq!(row.crawl_status, "No news from node");
+        assert_eq!([row.status, row.crawl_status], ["Offline", "No news from node"]);
     }
 
     #[test]
