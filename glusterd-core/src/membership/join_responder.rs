@@ -142,6 +142,13 @@ impl JoinResponder {
         *self.store.readiness().borrow() == Readiness::Ready
     }
 
+    /// A node that was detached while it was down finds that out in the first seconds after its start.
+    async fn becomes_ready(&self) -> bool {
+        let mut readiness = self.store.readiness();
+        drop(timeout(READY, readiness.wait_for(|now| *now != Readiness::Comparing)).await);
+        self.is_ready()
+    }
+
     /// The peer of this uuid, if `view` names it and root asks from its address.
     pub(super) async fn peer_at(
         &self,
@@ -236,9 +243,12 @@ impl JoinResponder {
     /// Why the invitation was not followed.
     pub async fn join(&self, asked: &JoinReq, from: Option<SocketAddr>) -> Result<(), String> {
         let own = self.own.as_ref().ok_or(NOT_BUILT_IN)?;
+        // Until it is ready only its own peers may take it, and they are known by where they are.
+        let is_let_in = self.is_ready()
+            || self.peer_at(&self.files, &asked.node, from).await.is_ok()
+            || self.becomes_ready().await;
         let versioned = self.store.followed().borrow().clone();
-        // Until then only its own peers may take it, and they are known by where they are.
-        if !self.is_ready() && self.peer_at(&self.files, &asked.node, from).await.is_err() {
+        if !is_let_in {
             tracing::warn!(
                 ?from,
                 "an invitation that is from none of this node's peers is refused"
