@@ -108,8 +108,7 @@ pub fn count_as_newer(
             None => continue,
         };
         volume.note_forced_quorum();
-        let key = records.pool.volume(&name).name().to_owned();
-        records.values.insert(key, encode_volume(&volume, swept).into());
+        put_volume(records, &volume, swept);
     }
     done
 }
@@ -121,8 +120,7 @@ pub fn stop_removals(records: &mut Records) -> Vec<VolumeName> {
     open.retain(|(volume, _)| volume.open_removal().is_some());
     for (volume, swept) in &mut open {
         volume.stop_removal();
-        let key = records.pool.volume(&volume.name).name().to_owned();
-        records.values.insert(key, encode_volume(volume, *swept).into());
+        put_volume(records, volume, *swept);
     }
     open.into_iter().map(|(volume, _)| volume.name).collect()
 }
@@ -179,9 +177,14 @@ pub fn keep_forced_quorums(records: &mut Records, replaced: &Records) {
         let missing: Vec<u32> = former.forced_at.iter().filter(is_missing).copied().collect();
         if !missing.is_empty() {
             volume.forced_at.extend(missing);
-            records.values.insert(key, encode_volume(&volume, swept).into());
+            put_volume(records, &volume, swept);
         }
     }
+}
+
+fn put_volume(records: &mut Records, volume: &Volume, swept: u64) {
+    let key = records.pool.volume(&volume.name).name().to_owned();
+    records.values.insert(key, encode_volume(volume, swept).into());
 }
 
 /// With the sweeps that they hold. A record of a newer glusterd cannot be read, and is left out.
@@ -255,11 +258,9 @@ pub fn keep_snapshots<'a>(
 }
 
 fn keep(records: &mut Records, known: &Volume, saved: Option<&Volume>) {
-    let pool = records.pool;
     let mut volume = Volume { version: known.version, ..taken_volume(known, saved) };
     volume.note_forced_quorum();
-    let value = encode_volume(&volume, global(records).map_or(0, |global| global.swept));
-    records.values.insert(pool.volume(&known.name).name().to_owned(), value.into());
+    put_volume(records, &volume, global(records).map_or(0, |global| global.swept));
 }
 
 /// The same ones in the same order: others have other data.

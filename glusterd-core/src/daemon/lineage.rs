@@ -99,10 +99,9 @@ impl Lineage {
         let there = generation(&**store.coordinator(), versioned.pool).await?;
         let mut next = Generation::after([there.is].into_iter().chain(self.noted));
         next.restores = there.restores;
-        noted_change(&*self.host, versioned.pool)
-            .await
-            .into_iter()
-            .for_each(|seen| next.accept(seen));
+        if let Some(seen) = noted_change(&*self.host, versioned.pool).await {
+            next.accept(seen);
+        }
         let mut edits = match side {
             Side::Files => as_files(versioned, files),
             Side::Service => as_there(versioned, files),

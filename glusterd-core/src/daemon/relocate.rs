@@ -230,7 +230,9 @@ impl Relocation {
         let noted = noted_generation(&self.settings.workdir, pool);
         let mut next = Generation::after(known.iter().map(|known| known.is).chain(noted));
         next.restores.clone_from(&known[0].restores);
-        restored_after.into_iter().for_each(|after| next.note_restore(after));
+        if let Some(after) = restored_after {
+            next.note_restore(after);
+        }
         let written = set_generation(&*service.store, pool, &next).await;
         written.with_context(|| service.url.to_owned())
     }

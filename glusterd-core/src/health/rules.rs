@@ -75,9 +75,9 @@ pub fn findings(facts: PoolFacts<'_>) -> Vec<Finding> {
 }
 
 fn server_quorum_lost(view: &View) -> Vec<Finding> {
-    let lost = view
-        .under_server_quorum()
-        .filter(|volume| volume.is_started() && !view.has_server_quorum());
+    let blocked = view.blocked();
+    let lost =
+        blocked.iter().filter_map(|name| view.volumes.get(name)).filter(|it| it.is_started());
     let told = |name: &str| {
         let reason = format!(
             "Too few nodes are up for the server quorum of {name}, so its bricks are ended"

@@ -133,7 +133,7 @@ impl Mirror {
         }
     }
 
-    /// Removes the folders of deleted volumes and snapshots. No command waits for it: it was half of a delete's time.
+    /// Removes the folders of deleted volumes and snapshots. It runs behind the answer to a command.
     pub(super) fn empty_trash(&self) -> io::Result<()> {
         // Whoever moves a folder there holds this lock.
         let _nothing_is_moved = self.note.lock();
