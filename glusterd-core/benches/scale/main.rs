@@ -34,6 +34,8 @@ use tokio_util::sync::CancellationToken;
 const PATIENCE: Duration = Duration::from_secs(3600);
 /// The most that the model grants: sessions end when the simulation says so.
 const TTL: Duration = Duration::from_secs(40);
+/// Longer than a node waits before it looks again after a change.
+const SILENCE: Duration = Duration::from_secs(4);
 const PROBE: u32 = 1;
 const CREATE: u32 = 4;
 const SET: u32 = 12;
@@ -153,9 +155,11 @@ impl World {
 
     /// Measures, and says what of it comes to each of `of`.
     fn step(&mut self, what: &str, of: usize, act: impl FnOnce(&mut World)) {
+        self.await_silence();
         let (before, begun) = (self.counter.now(), Instant::now());
         act(self);
         let took = begun.elapsed().as_secs_f64() / of as f64;
+        self.await_silence();
         let Traffic { messages, bytes } = self.counter.now() - before;
         let (messages, kib) = (messages as f64 / of as f64, bytes as f64 / 1024.0 / of as f64);
         println!(
@@ -164,6 +168,15 @@ impl World {
             self.volumes,
             messages / self.nodes.len() as f64
         );
+    }
+
+    /// Nodes report their health a moment after a change. Those messages count for the step that has caused them.
+    fn await_silence(&self) {
+        self.until("no message goes", |world| {
+            let before = world.counter.now().messages;
+            std::thread::sleep(SILENCE);
+            world.counter.now().messages == before
+        });
     }
 
     fn start(&mut self, at: usize) {

@@ -78,6 +78,9 @@ pub enum CoordinatorCommand {
         /// Do it; without, the differences are shown
         #[arg(long)]
         yes: bool,
+        /// Also if that takes bricks out of a volume, stops one, or changes an option on which its data depend
+        #[arg(long, requires = "yes")]
+        force: bool,
     },
     /// Built-in store: begins this node's pool without the nodes that it waits for
     Begin {
@@ -167,9 +170,9 @@ mod tests {
         let (file, url) = ("/x".into(), to.clone());
         check("status", CoordinatorCommand::Status);
         check("check", CoordinatorCommand::Check);
-        check("keep", CoordinatorCommand::Keep { side: None, yes: false });
+        check("keep", CoordinatorCommand::Keep { side: None, yes: false, force: false });
         let side = Some(Side::Files);
-        check("keep files --yes", CoordinatorCommand::Keep { side, yes: true });
+        check("keep files --yes", CoordinatorCommand::Keep { side, yes: true, force: false });
         check("begin", CoordinatorCommand::Begin { yes: false });
         check("renew-authority", CoordinatorCommand::RenewAuthority);
         check("force-new-quorum", CoordinatorCommand::ForceNewQuorum { yes: false });

@@ -1,6 +1,7 @@
 //! This node's files against the coordination service, record by record, after another daemon or an
 //! administrator has changed the files: what is taken over, and what somebody has to decide.
 
+use super::decision::risk_line;
 use super::reconcile::{Sides, Verdict, has_missed_limits, judge, taken_options, taken_volume};
 use crate::boot::Side;
 use crate::mirror::{Changed, ChangedBesideInfo, Changes, options_state, text, volume_state};
@@ -201,7 +202,10 @@ impl Comparison<'_> {
             None => "(there is none)\n".to_owned(),
         };
         let (files, there) = (self.files.volumes.get(name), view.volumes.get(name));
-        let risks = files.zip(there).map(|(files, there)| risks(files, there));
+        let risks = files.map(|files| match there {
+            Some(there) => risks(files, there),
+            None => risk_of_deletion(files),
+        });
         difference(&format!("volume {name}"), &info(files), &info(there))
             + &risks.unwrap_or_default()
     }
@@ -258,19 +262,19 @@ fn start_anew(volume: &mut Volume) {
 /// What each answer does to data and to clients; empty, or lines that follow those of [`difference`].
 pub(super) fn risks(files: &Volume, service: &Volume) -> String {
     let mut told = Vec::new();
-    for (answer, kept, other) in [("service", service, files), ("files", files, service)] {
+    for (answer, kept, other) in [(Side::Service, service, files), (Side::Files, files, service)] {
         let is_left_out =
             |brick: &&Brick| !kept.bricks.iter().any(|it| it.reference() == brick.reference());
         let gone: Vec<String> =
             other.bricks.iter().filter(is_left_out).map(|it| it.spec().to_string()).collect();
         if !gone.is_empty() {
-            told.push(format!(
-                "'keep {answer}' takes {} out of the volume, with all files that only they have",
-                gone.join(", ")
-            ));
+            let gone = gone.join(", ");
+            let effect =
+                format!("takes {gone} out of the volume, with all files that only they have");
+            told.push(risk_line(answer, &effect));
         }
         if other.is_started() && !kept.is_started() {
-            told.push(format!("'keep {answer}' stops the volume, and its clients fail"));
+            told.push(risk_line(answer, "stops the volume, and its clients fail"));
         }
     }
     // A volume's first snapshot leaves the barrier's option behind, switched off.
@@ -283,10 +287,26 @@ pub(super) fn risks(files: &Volume, service: &Volume) -> String {
     let differs = |key: &&str| {
         is_bound_to_data(key) && files.options.value(key) != service.options.value(key)
     };
-    told.extend(keys.filter(differs).collect::<BTreeSet<_>>().into_iter().map(|key| {
-        format!("files or clients depend on {key}: with another value than they were used with, data can be hidden or lost")
-    }));
-    told.iter().map(|line| format!("\n  Mind: {line}.")).collect()
+    for key in keys.filter(differs).collect::<BTreeSet<_>>() {
+        let change = |from: &Volume, to: &Volume| {
+            let [from, to] = [from, to].map(|it| it.options.value(key).unwrap_or("its default"));
+            format!("changes {key} from {from} to {to}: data or clients may depend on it")
+        };
+        told.push(risk_line(Side::Service, &change(files, service)));
+        // This node runs as its files say. Others may have used what only the service has switched on.
+        if service.options.value(key).is_some() && service.options.flag(key) != Some(false) {
+            told.push(risk_line(Side::Files, &change(service, files)));
+        }
+    }
+    told.concat()
+}
+
+/// The same of a volume that only the files have.
+pub(super) fn risk_of_deletion(files: &Volume) -> String {
+    match files.is_started() {
+        true => risk_line(Side::Service, "ends the volume's bricks, and its clients fail"),
+        false => String::new(),
+    }
 }
 
 /// The lines that only one side has. Passwords stay where they are.
@@ -326,9 +346,11 @@ mod tests {
         let mut files = crate::supervise::sample::volume("v", &["/a", "/b"]);
         files.options.set("features.shard", "on");
         let told = risks(&files, &service);
-        for part in
-            ["'keep service' takes h:/b out", "'keep service' stops", "depend on features.shard"]
-        {
+        for part in [
+            "'keep service' takes h:/b out",
+            "'keep service' stops",
+            "'keep service' changes features.shard from on",
+        ] {
             assert!(told.contains(part), "{told}");
         }
         assert!(!told.contains("keep files") && risks(&files, &files).is_empty(), "{told}");

@@ -147,15 +147,45 @@ fn digest(text: &str) -> String {
     format!("{:016x}", xxh64(text.as_bytes(), 0))
 }
 
-/// Shows what is undecided; with `yes`, `side` counts from now on.
+/// How far the administrator lets the command go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Consent {
+    /// The differences are shown.
+    None,
+    /// The answer counts, unless it puts data or clients at risk.
+    Yes,
+    Forced,
+}
+
+impl Consent {
+    pub fn of(yes: bool, force: bool) -> Consent {
+        match (yes, force) {
+            (false, _) => Consent::None,
+            (true, false) => Consent::Yes,
+            (true, true) => Consent::Forced,
+        }
+    }
+}
+
+/// A line of a question: what the answer `side` does to data or to clients.
+pub(super) fn risk_line(side: Side, effect: &str) -> String {
+    format!("\n{}{effect}.", risk_start(side))
+}
+
+fn risk_start(side: Side) -> String {
+    format!("  Mind: 'keep {}' ", side.word())
+}
+
+/// Shows what is undecided; with consent, `side` counts from now on.
 ///
 /// # Errors
 /// What to tell the user.
 pub(super) async fn keep(
     settings: &Settings,
     side: Option<Side>,
-    yes: bool,
+    consent: Consent,
 ) -> anyhow::Result<String> {
+    let yes = consent != Consent::None;
     let undecided = settings.workdir.join(UNDECIDED);
     await_comparison(settings, &undecided).await?;
     let text = match fs::read_to_string(&undecided) {
@@ -180,6 +210,12 @@ pub(super) async fn keep(
              files --yes' this node's files count for the whole pool{other}."
         );
     };
+    ensure!(
+        consent == Consent::Forced || !text.lines().any(|line| line.starts_with(&risk_start(side))),
+        "nothing has been changed yet.\n{text}'keep {0}' does what the lines with 'Mind' say of it. If that is meant: \
+         'glusterd coordinator keep {0} --yes --force'.",
+        side.word()
+    );
     let decision = settings.workdir.join(DECISION);
     let decision = decision.display().to_string();
     let answer = format!("{} {}\n", side.word(), digest(&text));
@@ -255,9 +291,10 @@ mod tests {
         let question = Question::Unknown { why: "It knows nothing.".to_owned() };
         let told = Decisions::new(host).ask(&question).await;
         assert!(told.contains("'[coordinator] url'") && told.contains("keep files'"), "{told}");
-        let shown = keep(&settings, None, false).await.unwrap_err().to_string();
+        let shown = keep(&settings, None, Consent::None).await.unwrap_err().to_string();
         assert!(shown.contains("keep files --yes") && !shown.contains("keep service"), "{shown}");
-        let refused = keep(&settings, Some(Side::Service), true).await.unwrap_err().to_string();
+        let refused =
+            keep(&settings, Some(Side::Service), Consent::Yes).await.unwrap_err().to_string();
         assert!(refused.contains("nothing of the pool"), "{refused}");
         assert!(!dir.path().join(DECISION).exists());
     }

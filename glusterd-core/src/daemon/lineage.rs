@@ -1,7 +1,7 @@
 //! Whether the coordination service has the pool's latest configuration, or one that was left behind when
 //! the pool moved to another service. See docs/decisions/0071.
 
-use super::changes::{as_service, difference, risks};
+use super::changes::{as_service, difference, risk_of_deletion, risks};
 use super::decision::MISSED_BY_RESTORE;
 use super::reconcile::{taken_options, taken_volume};
 use crate::boot::Side;
@@ -196,8 +196,10 @@ pub(super) fn differences(versioned: &VersionedView, files: &Loaded) -> Vec<Stri
             None => told.push(format!("volume {name}\n  {ONLY_THERE}")),
         }
     }
-    let only_here = files.view.volumes.keys().filter(|name| !view.volumes.contains_key(*name));
-    told.extend(only_here.map(|name| format!("volume {name}\n  {ONLY_HERE}")));
+    let only_here = files.view.volumes.values().filter(|it| !view.volumes.contains_key(&it.name));
+    told.extend(
+        only_here.map(|it| format!("volume {}\n  {ONLY_HERE}{}", it.name, risk_of_deletion(it))),
+    );
     told.extend(
         snapshots_beyond(&files.view, view)
             .map(|it| format!("snapshot {}\n  {ONLY_HERE}", it.name)),

@@ -7,7 +7,7 @@ use super::answer::CommandAnswer;
 use super::ask::{RunningDaemon, begin, renew_authority};
 use super::backends::OpenUrl;
 use super::check::check;
-use super::decision::keep;
+use super::decision::{Consent, keep};
 use super::dump_file::save;
 use super::force::{force_new_quorum, nobody_else_runs};
 use super::machine::machine;
@@ -57,7 +57,9 @@ pub async fn relocate(
             return desk.restore(&file, &url, replace).await;
         }
         CoordinatorCommand::Check => return check(&desk.settings, open).await,
-        CoordinatorCommand::Keep { side, yes } => keep(&desk.settings, side, yes).await,
+        CoordinatorCommand::Keep { side, yes, force } => {
+            keep(&desk.settings, side, Consent::of(yes, force)).await
+        }
         CoordinatorCommand::Begin { yes } => begin(&desk.settings, yes).await,
         CoordinatorCommand::RenewAuthority => renew_authority(&desk.settings).await,
         CoordinatorCommand::ForceNewQuorum { yes } => {

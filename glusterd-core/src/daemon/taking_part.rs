@@ -1,7 +1,7 @@
 //! What a daemon does as long as it runs, as a member among others.
 
 use super::parts::DaemonParts;
-use crate::health::{ClientCounter, ReportSource, keep_registered};
+use crate::health::{ClientCounter, ReportSource, RollbackWatch, keep_registered};
 use crate::membership::{self, Announcement};
 use crate::ops::hold_beside_other_stores;
 use crate::tasks::{keep_task_counts, lead_upkeep, start_late_bricks, tend_sessions};
@@ -34,18 +34,7 @@ impl DaemonParts {
         tokio::spawn(keep_task_counts(self.local.clone()));
         tokio::spawn(start_late_bricks(self.local.clone()));
         tokio::spawn(self.health.clone().follow());
-        let clients = ClientCounter::new(self.store.clone(), self.supervisor.clone());
-        tokio::spawn(clients.clone().run());
-        let converger = self.converger.clone();
-        let source = ReportSource {
-            kept: Arc::new(move || converger.kept()),
-            store: self.store.clone(),
-            supervisor: self.supervisor.clone(),
-            sampler: self.sampler.clone(),
-            health: self.health.clone(),
-            clients,
-        };
-        tokio::spawn(keep_registered(source, self.announced.subscribe()));
+        self.report_health();
         tokio::spawn(self.local.departures.clone().watch(self.store.subscribe()));
         tokio::spawn(self.mailbox.clone().run(self.local.clone()));
         let (machine, bound) = (host.clone(), self.local.bind_address.clone());
@@ -64,8 +53,7 @@ impl DaemonParts {
         tokio::spawn(membership::warn_of_clones(self.store.clone(), here, ttl));
         let announced = self.announced.clone();
         let (engine, announced_too) = (self.engine.clone(), self.announced.subscribe());
-        let own = self.local.own_store.clone();
-        tokio::spawn(lead_upkeep(engine, host.clone(), own, self.dumps.clone(), announced_too));
+        tokio::spawn(lead_upkeep(engine, self.local.clone(), self.dumps.clone(), announced_too));
         tokio::spawn(membership::track_reachable_peers(
             self.store.clone(),
             host.clone(),
@@ -80,5 +68,25 @@ impl DaemonParts {
             ttl,
         };
         tokio::spawn(announcement.keep_up(self.announced.clone(), stop))
+    }
+
+    /// Registers what this node sees of itself.
+    fn report_health(&self) {
+        let clients = ClientCounter::new(self.store.clone(), self.supervisor.clone());
+        tokio::spawn(clients.clone().run());
+        let (store, host) = (self.store.clone(), self.local.host.clone());
+        let rollbacks = RollbackWatch::new(store, host, self.supervisor.clone());
+        tokio::spawn(rollbacks.clone().run(self.announced.subscribe()));
+        let converger = self.converger.clone();
+        let source = ReportSource {
+            kept: Arc::new(move || converger.kept()),
+            store: self.store.clone(),
+            supervisor: self.supervisor.clone(),
+            sampler: self.sampler.clone(),
+            health: self.health.clone(),
+            clients,
+            rollbacks,
+        };
+        tokio::spawn(keep_registered(source, self.announced.subscribe()));
     }
 }

@@ -5,6 +5,7 @@
 use super::clients::ClientCounter;
 use super::follow::HealthView;
 use super::report::{NodeReport, OwnState, report};
+use super::rollback::RollbackWatch;
 use super::sampler::Sampler;
 use crate::store::Store;
 use crate::store::keys::REPORTS;
@@ -33,6 +34,7 @@ pub struct ReportSource {
     pub sampler: Arc<Sampler>,
     pub health: Arc<HealthView>,
     pub clients: Arc<ClientCounter>,
+    pub rollbacks: Arc<RollbackWatch>,
 }
 
 impl ReportSource {
@@ -47,6 +49,7 @@ impl ReportSource {
             sessions: &self.supervisor.troubled_sessions(&view),
             kept: &(self.kept)(),
             held: held.as_deref(),
+            set_back: &self.rollbacks.subscribe().borrow(),
             sample: &sample,
             clients: &self.clients.subscribe().borrow(),
         })
@@ -61,6 +64,7 @@ pub async fn keep_registered(
     let (mut views, mut processes) = (source.store.subscribe(), source.supervisor.changes());
     let (mut samples, mut judged) = (source.sampler.subscribe(), source.health.subscribe());
     let (mut clients, mut readiness) = (source.clients.subscribe(), source.store.readiness());
+    let mut set_back = source.rollbacks.subscribe();
     let mut written: Option<(SessionId, NodeReport)> = None;
     loop {
         views.mark_unchanged();
@@ -69,6 +73,7 @@ pub async fn keep_registered(
         judged.mark_unchanged();
         clients.mark_unchanged();
         readiness.mark_unchanged();
+        set_back.mark_unchanged();
         let session = announced.borrow_and_update().clone();
         if let Some(session) = session {
             let now = (session.id(), source.report());
@@ -88,6 +93,7 @@ pub async fn keep_registered(
             changed = judged.changed() => changed,
             changed = clients.changed() => changed,
             changed = readiness.changed() => changed,
+            changed = set_back.changed() => changed,
             changed = announced.changed() => changed,
         };
         if changed.is_err() {

@@ -10,7 +10,7 @@ use crate::host::BrickUsage;
 use crate::store::View;
 use crate::supervise::{BrickKey, DeadProcess, TroubledSession};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// From this part of a file system on, its use is told.
 const FULL_PERCENT: u64 = 90;
@@ -49,6 +49,11 @@ pub enum Symptom {
     },
     /// It runs, and has stopped writing its health check.
     BrickStalled {
+        volume: String,
+        brick: String,
+    },
+    /// Its disk has an earlier state than it has had.
+    BrickSetBack {
         volume: String,
         brick: String,
     },
@@ -125,6 +130,7 @@ pub struct OwnState<'a> {
     pub kept: &'a [(String, String)],
     /// Why the configuration cannot be changed on the node.
     pub held: Option<&'a str>,
+    pub set_back: &'a BTreeSet<BrickKey>,
     pub sample: &'a NodeSample,
     pub clients: &'a ClientRanges,
 }
@@ -142,6 +148,8 @@ pub fn report(own: OwnState<'_>) -> NodeReport {
     symptoms.extend(own.held.map(|why| Symptom::ChangesHeld { why: why.to_owned() }));
     let away = own.sample.thin_arbiters_away.iter().cloned();
     symptoms.extend(away.map(|(volume, address)| Symptom::ThinArbiterAway { volume, address }));
+    let set_back = own.set_back.iter().filter_map(|key| named(own.view, key));
+    symptoms.extend(set_back.map(|(volume, brick)| Symptom::BrickSetBack { volume, brick }));
     for key in &own.sample.silent {
         let named = named(own.view, key);
         symptoms.extend(named.map(|(volume, brick)| Symptom::BrickSilent { volume, brick }));
@@ -254,6 +262,7 @@ mod tests {
             dead,
             sessions: &[],
             kept: &[],
+            set_back: &BTreeSet::new(),
             sample: &sample,
             clients: &clients,
         });

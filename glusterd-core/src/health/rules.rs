@@ -6,6 +6,7 @@
 use super::clients::ClientRange;
 use super::finding::{Finding, Severity, finding, of_volume};
 use super::keyless::KeylessMember;
+use super::misplaced::MisplacedMember;
 use super::report::NodeReport;
 use super::risks::risky_options;
 use super::servers::ServerFacts;
@@ -31,6 +32,7 @@ pub struct PoolFacts<'a> {
     /// Files whose copies contradict each other.
     pub split_brain: &'a BTreeMap<VolumeName, u64>,
     pub without_key: &'a [KeylessMember],
+    pub misplaced: &'a [MisplacedMember],
 }
 
 /// A snapshot that is due by a volume's schedule, and could not be taken.
@@ -53,6 +55,7 @@ pub fn findings(facts: PoolFacts<'_>) -> Vec<Finding> {
         found.extend(clock_apart(&name, report.clock_ahead_s.saturating_sub(median_s)));
     }
     found.extend(facts.without_key.iter().map(|it| it.finding(&name_of(facts.view, it.node))));
+    found.extend(facts.misplaced.iter().map(MisplacedMember::finding));
     found.extend(match facts.built_in_store {
         true => facts.servers.lost_masters(facts.view, |node| name_of(facts.view, node)),
         false => facts.servers.lost_servers(),
@@ -297,6 +300,7 @@ mod tests {
             late: &[],
             split_brain: &split_brain,
             without_key: &[],
+            misplaced: &[],
         });
         let mut shown: Vec<(&str, &str)> =
             found.iter().map(|finding| (&*finding.code, &*finding.about)).collect();
@@ -318,6 +322,7 @@ mod tests {
             reports: &reports,
             built_in_store: false,
             without_key: &[],
+            misplaced: &[],
             in_memory,
             servers: ServerFacts::default(),
             late: &[],

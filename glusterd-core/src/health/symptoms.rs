@@ -5,6 +5,7 @@
 use super::finding::{Finding, Severity, finding, of_volume};
 use super::mounts::DisconnectedMount;
 use super::report::Symptom;
+use super::rollback::COUNTER_FILE;
 use crate::model::SNAPSHOT_MOUNTS;
 use crate::supervise::service_log;
 
@@ -18,6 +19,7 @@ pub(super) fn of_symptom(node: &str, symptom: &Symptom) -> Option<Finding> {
         Symptom::BrickDown { volume, brick } => brick_down(node, volume, brick),
         Symptom::BrickSilent { volume, brick } => disk_silent(node, volume, brick),
         Symptom::BrickStalled { volume, brick } => brick_stalled(node, volume, brick),
+        Symptom::BrickSetBack { volume, brick } => brick_set_back(node, volume, brick),
         Symptom::ServiceDown { service, volume } => service_down(node, service, volume.as_deref()),
         Symptom::MountDisconnected(mount) => mount_disconnected(node, mount),
         Symptom::FullDisk { volume, brick, percent } => {
@@ -90,6 +92,20 @@ fn brick_stalled(node: &str, volume: &str, brick: &str) -> Finding {
          PID' continues a process that was stopped. If it is neither, look at the disk ('dmesg')"
     );
     of_volume(volume, finding("brick-stalled", Severity::Error, brick, reason, remedy))
+}
+
+fn brick_set_back(node: &str, volume: &str, brick: &str) -> Finding {
+    let path = brick.find(":/").map_or(brick, |at| &brick[at + 1..]);
+    let reason = format!(
+        "The brick {brick} of {volume} was set back to an earlier state, as by a snapshot or a backup of its disk. GlusterFS \
+         does not heal that, and clients may read old contents"
+    );
+    let remedy = format!(
+        "If the other copies run and were not set back: 'gluster volume reset-brick {volume} {brick} start', move the folder \
+         {path} on {node} aside and keep it until healing is over, then 'gluster volume reset-brick {volume} {brick} {brick} \
+         commit force'. If all copies were set back on purpose: 'rm {path}/{COUNTER_FILE}' on {node}"
+    );
+    of_volume(volume, finding("brick-set-back", Severity::Error, brick, reason, remedy))
 }
 
 fn thin_arbiter_away(node: &str, volume: &str, address: &str) -> Finding {

@@ -16,6 +16,7 @@ impl LocalNode {
             time_s: self.host.unix_time_s(),
             revision: self.store.view().revision,
             store: self.working_store(),
+            cluster: Some(self.cluster()),
         }
     }
 }

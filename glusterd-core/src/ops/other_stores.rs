@@ -3,12 +3,13 @@
 
 use super::node::LocalNode;
 use super::request::NodeRequest;
-use super::response::NodeResponse;
+use super::response::{MachineFacts, NodeResponse};
 use crate::model::{NodeId, Peer};
 use crate::store::{Freshness, HoldCause, View};
 use coord_api::Health;
-use futures_util::future::join_all;
-use std::collections::BTreeSet;
+use futures_util::{FutureExt, StreamExt, stream};
+use std::collections::BTreeMap;
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
@@ -16,6 +17,11 @@ use uuid::Uuid;
 /// Between two looks at members without a session. One that is on its way to this store has come by the second one.
 const LOOK: Duration = Duration::from_secs(5);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Members that are asked at a time.
+const LOOKS_MAX: usize = 32;
+
+/// Members, each with the id of its store.
+type OtherStores = BTreeMap<NodeId, Uuid>;
 
 impl LocalNode {
     /// The pool and the built-in store in which this node could make changes now.
@@ -24,39 +30,62 @@ impl LocalNode {
         let works = self.own_store.is_some()
             && followed.view.freshness == Freshness::Current
             && self.store.away_for().is_none();
-        let cluster = Uuid::from_bytes(self.store.coordinator().info().cluster_id.0);
-        (works && followed.view.others().next().is_some()).then_some((followed.pool.0, cluster))
+        (works && followed.view.others().next().is_some())
+            .then_some((followed.pool.0, self.cluster()))
     }
 
-    async fn is_in_other_store(&self, view: &View, peer: &Peer) -> bool {
-        let (Some(own), Some((pool, cluster))) = (&self.own_store, self.working_store()) else {
-            return false;
-        };
+    /// The id of the coordination service that this node uses, whether that works or not.
+    pub(super) fn cluster(&self) -> Uuid {
+        Uuid::from_bytes(self.store.coordinator().info().cluster_id.0)
+    }
+
+    /// `None`: the member does not answer.
+    async fn facts_of(&self, me: NodeId, peer: &Peer) -> Option<MachineFacts> {
         let request = serde_json::to_string(&NodeRequest::GetMachine).expect("a word");
-        let answer = self.member_client.ask(view.me, peer, request, ANSWER_TIMEOUT).await;
-        let Some(NodeResponse::Machine(facts)) =
-            answer.ok().and_then(|text| serde_json::from_str(&text).ok())
-        else {
-            return false;
+        let answer = self.member_client.ask(me, peer, request, ANSWER_TIMEOUT).await.ok()?;
+        match serde_json::from_str(&answer).ok()? {
+            NodeResponse::Machine(facts) => Some(facts),
+            _ => None,
+        }
+    }
+
+    /// The other store of the pool in which a member without a session is. `known`: that in which it was found before.
+    async fn other_store_of(&self, me: NodeId, peer: Peer, known: Option<Uuid>) -> Option<Uuid> {
+        let (Some(own), Some((pool, cluster))) = (&self.own_store, self.working_store()) else {
+            return known;
         };
+        // A member that is down, or whose store has no quorum just now, may have made changes there and may make more.
+        let Some(facts) = self.facts_of(me, &peer).await else { return known };
+        if known.is_some() && facts.cluster == known {
+            return known;
+        }
+        let (_, other) = facts.store.filter(|there| there.0 == pool && there.1 != cluster)?;
         // Those who have begun apart and never met are brought together by a change: `coordinator begin`.
-        facts.store.is_some_and(|there| there.0 == pool && there.1 != cluster)
-            && own.knows_key_of(peer.id).await.unwrap_or(false)
+        own.knows_key_of(peer.id).await.unwrap_or(false).then_some(other)
+    }
+
+    /// Members without a session that are in another store, each with its id. `held`: those for which this node holds.
+    async fn members_elsewhere(&self, view: &View, held: &OtherStores) -> OtherStores {
+        let absent = view.others().filter(|peer| !view.alive.contains(&peer.id));
+        let looks = stream::iter(absent.cloned().collect::<Vec<Peer>>()).map(|peer| {
+            let node = peer.id;
+            self.other_store_of(view.me, peer, held.get(&node).copied())
+                .map(move |it| Some((node, it?)))
+        });
+        looks.buffered(LOOKS_MAX).filter_map(ready).collect().await
     }
 }
 
 /// Runs until the store is closed.
 pub async fn hold_beside_other_stores(local: Arc<LocalNode>) {
-    let (store, mut before) = (&local.store, BTreeSet::new());
+    let (store, mut before, mut held) = (&local.store, OtherStores::new(), OtherStores::new());
     while store.health_of_service() != Health::Closed {
         tokio::time::sleep(LOOK).await;
         let view = store.followed().borrow().view.clone();
-        let absent = view.others().filter(|peer| !view.alive.contains(&peer.id));
-        let looks =
-            absent.map(async |peer| local.is_in_other_store(&view, peer).await.then_some(peer.id));
-        let found: BTreeSet<NodeId> = join_all(looks).await.into_iter().flatten().collect();
-        let names =
-            view.others().filter(|peer| found.contains(&peer.id) && before.contains(&peer.id));
+        let found = local.members_elsewhere(&view, &held).await;
+        held.clone_from(&found);
+        held.retain(|node, _| before.contains_key(node));
+        let names = view.others().filter(|peer| held.contains_key(&peer.id));
         let names: Vec<&str> =
             names.filter_map(|peer| peer.hostnames.first()).map(String::as_str).collect();
         let why = (!names.is_empty()).then(|| why_held(&names.join(", ")));
@@ -77,6 +106,7 @@ fn why_held(names: &str) -> String {
     format!(
         "The pool has two built-in stores, this node's and that of {names}, as after a restore on two nodes. Volumes go on as this \
          node knows them, and nothing can be changed here. On all nodes of the store that is not to count: stop glusterd, move \
-         coordination/local below the working directory away, and start it. Then probe each of them from a node of the other store."
+         coordination/local below the working directory away, and start it. Then probe each of them from a node of the other store. \
+         If {names} will not come back, restart glusterd here."
     )
 }

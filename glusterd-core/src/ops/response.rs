@@ -220,6 +220,8 @@ pub struct MachineFacts {
     pub revision: u64,
     /// The pool and the built-in store in which the node could make changes now.
     pub store: Option<(Uuid, Uuid)>,
+    /// The id of its coordination service, whether that works or not.
+    pub cluster: Option<Uuid>,
 }
 
 /// A rebalance or brick removal as one node sees it.

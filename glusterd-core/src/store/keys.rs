@@ -50,6 +50,11 @@ pub fn member(node: NodeId) -> Key {
     key(&MEMBERS, &node.to_string())
 }
 
+/// The counters that a node has written to its bricks. No pool's uuid begins the name, so no node watches it.
+pub fn rollback_counters(node: NodeId) -> Key {
+    key(&HEALTH, &format!("rollback-counters.{node}"))
+}
+
 pub fn member_prefix(node: NodeId) -> Prefix {
     Prefix::new(&MEMBERS, &node.to_string()).expect("a uuid")
 }

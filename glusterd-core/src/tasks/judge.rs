@@ -2,8 +2,8 @@
 
 use super::split_brain::SplitBrainLook;
 use crate::health::{
-    KeylessMember, LateSnapshot, NodeReport, PoolFacts, PoolHealth, ServerFacts, Symptom, findings,
-    median_clock_s,
+    KeylessMember, LateSnapshot, MisplacedMember, NodeReport, PoolFacts, PoolHealth, ServerFacts,
+    Symptom, findings, median_clock_s,
 };
 use crate::host::Host;
 use crate::membership::OwnStore;
@@ -31,6 +31,7 @@ pub struct LeaderObservations {
     pub split_brain: SplitBrainLook,
     /// Names of servers of the coordination service that take no connections.
     pub silent_servers: watch::Sender<Vec<String>>,
+    pub misplaced: watch::Sender<Vec<MisplacedMember>>,
 }
 
 /// Returns when the coordinator's watch has ended, or nothing can be written for now.
@@ -46,18 +47,12 @@ pub async fn judge(
 ) -> coord_api::Result<()> {
     let pool = store.pool();
     let coordinator = store.coordinator();
-    // The service may be one that a daemon without them has begun.
-    coordinator.ensure_space(&HEALTH, SpaceKind::Persistent).await?;
-    coordinator.ensure_space(&REPORTS, SpaceKind::Ephemeral).await?;
     let key = Key::new(&HEALTH, &pool.0.to_string())?;
-    let all = Prefix::new(&REPORTS, &format!("{}.", pool.0))?;
-    let reports = PrefixView::open(coordinator, &all, VIEW_TIMEOUT).await?;
-    let (known, _) = coordinator.get(&key, ReadOpts::default()).await?;
-    let known = known.and_then(|entry| serde_json::from_slice(&entry.value).ok());
-    let mut last: PoolHealth = known.unwrap_or_default();
+    let (reports, mut last) = (open_reports(store).await?, last_written(store, &key).await?);
     let (mut changes, mut views) = (reports.follow(), store.subscribe());
     let (mut late, mut silent) = (observed.late.subscribe(), observed.silent_servers.subscribe());
-    let mut contradicting = observed.split_brain.found();
+    let (mut contradicting, mut misplaced) =
+        (observed.split_brain.found(), observed.misplaced.subscribe());
     loop {
         let view = views.borrow_and_update().view.clone();
         let now = host.unix_time_s();
@@ -69,6 +64,7 @@ pub async fn judge(
                 (late.borrow_and_update().clone(), contradicting.borrow_and_update().clone());
             let without_key = without_key(own_store, &view).await?;
             let silent = silent.borrow_and_update().clone();
+            let misplaced = misplaced.borrow_and_update().clone();
             let facts = PoolFacts {
                 view: &view,
                 reports: &reports,
@@ -78,6 +74,7 @@ pub async fn judge(
                 late: &late,
                 split_brain: &split_brain,
                 without_key: &without_key,
+                misplaced: &misplaced,
             };
             let found = findings(facts);
             let health = PoolHealth {
@@ -100,10 +97,24 @@ pub async fn judge(
             _ = late.changed() => {}
             _ = silent.changed() => {}
             _ = contradicting.changed() => {}
+            _ = misplaced.changed() => {}
             () = sleep(INTERVAL) => {}
         }
         sleep(PAUSE).await;
     }
+}
+
+async fn open_reports(store: &Store) -> coord_api::Result<PrefixView> {
+    // The service may be one that a daemon without this space has begun.
+    store.coordinator().ensure_space(&REPORTS, SpaceKind::Ephemeral).await?;
+    let all = Prefix::new(&REPORTS, &format!("{}.", store.pool().0))?;
+    PrefixView::open(store.coordinator(), &all, VIEW_TIMEOUT).await
+}
+
+async fn last_written(store: &Store, key: &Key) -> coord_api::Result<PoolHealth> {
+    store.coordinator().ensure_space(&HEALTH, SpaceKind::Persistent).await?;
+    let (known, _) = store.coordinator().get(key, ReadOpts::default()).await?;
+    Ok(known.and_then(|entry| serde_json::from_slice(&entry.value).ok()).unwrap_or_default())
 }
 
 async fn without_key(

@@ -7,10 +7,10 @@ use super::dumps::{DumpSchedule, keep_dumps};
 use super::judge::{LeaderObservations, judge};
 use super::trim::trim;
 use super::{rewriting, schedules, unowned};
-use crate::health::call_servers;
+use crate::health::{call_servers, look_for_members};
 use crate::host::Host;
 use crate::membership::{OwnStore, keep_former_members_out};
-use crate::ops::Engine;
+use crate::ops::{Engine, LocalNode};
 use crate::store::{CommitError, Edit, Freshness, Store, VersionedView};
 use coord_api::{Health, Leadership, Session};
 use std::sync::Arc;
@@ -32,12 +32,12 @@ const EDITS_MAX: usize = 20;
 /// Runs until the daemon ends. `announced`: the session under which this node is announced.
 pub async fn lead_upkeep(
     engine: Arc<Engine>,
-    host: Arc<dyn Host>,
-    own_store: Option<Arc<dyn OwnStore>>,
+    local: Arc<LocalNode>,
     dumps: DumpSchedule,
     mut announced: watch::Receiver<Option<Arc<dyn Session>>>,
 ) {
-    let store = engine.store().clone();
+    let LocalNode { store, host, own_store, member_client, .. } = &*local;
+    let (store, host) = (store.clone(), host.clone());
     let observed = LeaderObservations::default();
     loop {
         let session = match announced.wait_for(Option::is_some).await {
@@ -57,6 +57,7 @@ pub async fn lead_upkeep(
                 () = judge_health(&store, &*host, &leadership, &observed, own_store.as_deref()) => {}
                 () = observed.split_brain.run(&*host) => {}
                 () = call_servers(&store, &*host, &observed.silent_servers) => {}
+                () = look_for_members(&store, &*host, &**member_client, &observed.misplaced) => {}
                 () = keep_dumps(&store, &*host, &dumps) => {}
                 () = keep_trimmed(&store, &leadership) => {}
                 () = schedules::keep_schedules(&engine, &*host, &observed.late) => return,

@@ -256,6 +256,9 @@ fn after_a_restore_on_two_nodes_neither_store_is_changed_until_one_is_given_up()
         );
     }
     field.node(2).end("TERM");
+    // Two looks later: a member that does not answer has not given its store up.
+    std::thread::sleep(std::time::Duration::from_secs(11));
+    assert!(field.gluster(1, "volume set v user.mark 1").err.contains("two built-in stores"));
     field.node(2).sh("mv /var/lib/glusterd/coordination/local /run/given-up");
     field.each(&[2, 3], |node| field.start(node));
     field.until("all make changes", SETTLE, |field| {

@@ -173,7 +173,7 @@ fn a_copied_uuid_is_refused_and_a_renewed_one_taken() {
     });
 }
 
-/// A copy of a member beside it says so, and leaves the member its place.
+/// A copy of a member beside it says so, and leaves the member its place. While the member is off, the pool names the copy.
 #[test]
 fn a_copy_of_a_member_takes_no_part() {
     let field = Field::pool(Plan::of(Backend::Local, 4), 3);
@@ -193,6 +193,16 @@ fn a_copy_of_a_member_takes_no_part() {
     let refused = field.gluster(4, "volume set all cluster.server-quorum-ratio 60%");
     assert!(refused.exit != 0 && refused.err.contains("one is a copy of the other"), "{refused:?}");
     field.must(3, "volume set all cluster.server-quorum-ratio 60%");
+
+    field.each(&[3, 4], |node| field.node(node).end("TERM"));
+    field.start(4);
+    let told = |field: &Field| field.node(1).sh("glusterd health").out;
+    field.until("the copy is named", SETTLE, |field| {
+        told(field).contains("The member node3 runs at 10.9.4.2, and its name leads to 10.9.3.2")
+    });
+    field.node(4).end("TERM");
+    field.start(3);
+    field.until("it is over", SETTLE, |field| !told(field).contains("node-"));
 }
 
 /// What anybody may read or change is named when the daemon starts.

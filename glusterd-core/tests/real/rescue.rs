@@ -259,7 +259,8 @@ fn brick_stays_until(answer: &str) -> Field {
     });
     assert_eq!(field.node(1).sh("glusterd health").out.matches("changes-held").count(), 1);
     assert_eq!(field.node(2).sh("pgrep -x glusterfsd").out, brick);
-    let kept = field.node(1).sh(&format!("glusterd coordinator keep {answer} --yes"));
+    let force = if answer == "service" { "--force" } else { "" };
+    let kept = field.node(1).sh(&format!("glusterd coordinator keep {answer} --yes {force}"));
     assert_eq!(kept.out, "Done.\n", "{kept:?}");
     field.agree(&[1, 2, 3]).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
     field.until("nothing is kept", SETTLE, |field| {

@@ -91,7 +91,12 @@ fn the_earlier_state_counts_on_all_nodes_if_that_is_the_answer() {
     field.until("the node that joined since is not asked", SETTLE, |field| {
         field.node(3).sh("glusterd health").out.contains("on a node that was a member then")
     });
-    assert_eq!(field.node(1).sh("glusterd coordinator keep service --yes").out, "Done.\n");
+    let refused = field.node(1).sh("glusterd coordinator keep service --yes");
+    let is_told =
+        refused.err.contains("takes node3:/srv/b/v out") && refused.err.contains("--force");
+    assert!(refused.exit != 0 && is_told, "{refused:?}");
+    assert!(field.must(1, "volume info v").contains("node3:/srv/b/v"));
+    assert_eq!(field.node(1).sh("glusterd coordinator keep service --yes --force").out, "Done.\n");
     for node in [2, 1] {
         let set = format!("volume set v user.mark {node}");
         field.until(&set, SETTLE, |field| field.gluster(node, &set).exit == 0);
@@ -114,4 +119,40 @@ fn an_etcd_that_is_full_is_not_said_to_take_changes() {
     sandbox.until("changes are possible", SETTLE, says("Changes: possible"));
     sandbox.sh("for n in $(seq 50); do head -c 300000 /dev/zero | tr '\\0' x | ETCDCTL_API=3 etcdctl put junk || break; done");
     sandbox.until("the status tells", SETTLE, says("It takes no writes"));
+}
+
+/// As by the snapshot of a virtual machine: all of the brick is as it was, so no other copy blames it.
+#[test]
+fn a_brick_that_was_set_back_is_named_until_it_is_emptied() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let (node, file) = (field.node(3), "/srv/b/v/.glusterfs/rollback_counter");
+    // A start raises the counter, which spares the test five minutes.
+    let restart = |counter: &str| {
+        node.end("TERM");
+        field.start(3);
+        field.until("it is raised", SETTLE, |_| node.sh(&format!("cat {file}")).out == counter);
+    };
+    restart("1\n");
+    assert_eq!(node.sh("cp -a /srv/b/v /srv/b/before").exit, 0);
+    assert_eq!(field.client.sh("echo y > /mnt/m/probe").exit, 0);
+    restart("2\n");
+    field.must(3, "volume set v user.mark noted");
+    field.cut_power(3);
+    assert_eq!(node.sh("rm -r /srv/b/v && mv /srv/b/before /srv/b/v").exit, 0);
+    field.start(3);
+    let told = |field: &Field| field.node(1).sh("glusterd health").out;
+    field.until("it is named", SETTLE, |field| {
+        told(field).contains("The brick node3:/srv/b/v of v was set back")
+    });
+    assert_eq!(told(&field).matches("brick-set-back").count(), 1);
+
+    field.must(1, "volume reset-brick v node3:/srv/b/v start");
+    assert_eq!(node.sh("mv /srv/b/v /srv/b/aside").exit, 0);
+    field.must(1, "volume reset-brick v node3:/srv/b/v node3:/srv/b/v commit force");
+    field.until("it is healed", SETTLE, |field| {
+        node.sh("cat /srv/b/v/probe").out == "y\n" && !told(field).contains("brick-set-back")
+    });
 }

@@ -1,0 +1,199 @@
+//! Bricks that were set back to an earlier state, as with the snapshot of a virtual machine or a backup of their disk.
+//!
+//! GlusterFS does not notice that: no copy blames such a brick, and clients read old contents from it. So a node raises a
+//! counter on each brick that has copies, and then notes it in the coordination service. A brick whose counter is lower
+//! than the noted one was set back. See docs/decisions/0132.
+
+use crate::host::Host;
+use crate::model::Kind;
+use crate::store::keys::{HEALTH, rollback_counters};
+use crate::store::{Freshness, Store, View};
+use crate::supervise::{BrickKey, Supervisor};
+use coord_api::{CoordinatorExt, ReadOpts, Session, SpaceKind, Txn};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+use xxhash_rust::xxh64::xxh64;
+
+/// Below a brick's root, where clients do not see it and no healing copies it.
+pub const COUNTER_FILE: &str = ".glusterfs/rollback_counter";
+const COUNTER_BYTES_MAX: u64 = 32;
+/// Between two raises: a brick that was set back by less may not be found.
+const RAISE_INTERVAL: Duration = Duration::from_secs(300);
+/// Between two comparisons, since a disk may be mounted later than the daemon starts.
+const COMPARE_INTERVAL: Duration = Duration::from_secs(15);
+/// A daemon that has just got a session may not have started its bricks yet.
+const SESSION_DELAY: Duration = Duration::from_secs(2);
+/// A record of the coordination service has room for so many counters.
+const BRICKS_MAX: usize = 5000;
+
+/// By [`CountedBrick::id`].
+type Counters = BTreeMap<u64, u64>;
+
+/// A brick of this node that has copies.
+struct CountedBrick {
+    key: BrickKey,
+    /// It changes when the brick gets another disk.
+    id: u64,
+    /// `None`: the brick has no counter yet, or its disk is not there.
+    counter: Option<u64>,
+}
+
+impl CountedBrick {
+    fn is_set_back(&self, noted: &Counters) -> bool {
+        self.counter.zip(noted.get(&self.id)).is_some_and(|(counter, noted)| counter < *noted)
+    }
+
+    /// `None`: it stays, so that the brick is found again after a restart.
+    fn next_counter(&self, noted: &Counters) -> Option<u64> {
+        let highest = self.counter.max(noted.get(&self.id).copied()).unwrap_or(0);
+        (!self.is_set_back(noted)).then(|| highest.saturating_add(1))
+    }
+}
+
+/// Finds the bricks of this node that were set back.
+#[derive(Debug)]
+pub struct RollbackWatch {
+    store: Arc<Store>,
+    host: Arc<dyn Host>,
+    supervisor: Arc<Supervisor>,
+    found: watch::Sender<BTreeSet<BrickKey>>,
+}
+
+impl RollbackWatch {
+    pub fn new(
+        store: Arc<Store>,
+        host: Arc<dyn Host>,
+        supervisor: Arc<Supervisor>,
+    ) -> Arc<RollbackWatch> {
+        Arc::new(RollbackWatch { store, host, supervisor, found: watch::Sender::default() })
+    }
+
+    pub fn subscribe(&self) -> watch::Receiver<BTreeSet<BrickKey>> {
+        self.found.subscribe()
+    }
+
+    /// Runs until the daemon ends. `announced`: the session under which this node is announced. A machine that was set back
+    /// gets a new one, also if it was resumed with its memory.
+    pub async fn run(
+        self: Arc<RollbackWatch>,
+        mut announced: watch::Receiver<Option<Arc<dyn Session>>>,
+    ) {
+        let (mut noted, mut due) = (Counters::new(), Instant::now());
+        loop {
+            match timeout(COMPARE_INTERVAL, announced.changed()).await {
+                Ok(Err(_)) => return,
+                Ok(Ok(())) => {
+                    sleep(SESSION_DELAY).await;
+                    due = Instant::now();
+                }
+                Err(_) => {}
+            }
+            let view = self.store.view();
+            let bricks = self.bricks(&view).await;
+            // A copy of a member has no session, and must not raise the member's counters.
+            let is_member = announced.borrow().is_some() && view.freshness == Freshness::Current;
+            if is_member && !bricks.is_empty() && Instant::now() >= due {
+                match self.raise(&view, &bricks, &mut noted).await {
+                    Ok(()) => due = Instant::now() + RAISE_INTERVAL,
+                    Err(error) => tracing::debug!(%error, "the bricks' counters are not noted yet"),
+                }
+            } else {
+                self.tell(&bricks, &noted);
+            }
+        }
+    }
+
+    async fn bricks(&self, view: &View) -> Vec<CountedBrick> {
+        let mut bricks = Vec::new();
+        for volume in view.volumes.values().filter(|it| it.layout.kind != Kind::Distribute) {
+            for (_, brick) in volume.local_bricks(view.me) {
+                let name = format!("{} {} {}", volume.id.0, brick.resets, brick.path);
+                let key = BrickKey::new(&volume.name, &brick.path);
+                let text = self.host.text_of(&counter_file(&key), COUNTER_BYTES_MAX).await;
+                let (id, counter) = (xxh64(name.as_bytes(), 0), text.trim().parse().ok());
+                bricks.push(CountedBrick { key, id, counter });
+            }
+        }
+        bricks.truncate(BRICKS_MAX);
+        bricks
+    }
+
+    fn tell(&self, bricks: &[CountedBrick], noted: &Counters) {
+        let set_back = bricks.iter().filter(|brick| brick.is_set_back(noted));
+        let now: BTreeSet<BrickKey> = set_back.map(|brick| brick.key.clone()).collect();
+        self.found.send_if_modified(|known| {
+            for BrickKey { path, .. } in now.difference(known) {
+                tracing::error!(
+                    "the brick {path} was set back to an earlier state: 'glusterd health' says what to do"
+                );
+            }
+            std::mem::replace(known, now) != *known
+        });
+    }
+
+    /// A counter is on its disk before it is noted, so that no power cut looks like a brick that was set back.
+    async fn raise(
+        &self,
+        view: &View,
+        bricks: &[CountedBrick],
+        noted: &mut Counters,
+    ) -> coord_api::Result<()> {
+        let (coordinator, key) = (self.store.coordinator(), rollback_counters(view.me));
+        coordinator.ensure_space(&HEALTH, SpaceKind::Persistent).await?;
+        let (entry, _) = coordinator.get(&key, ReadOpts::default()).await?;
+        *noted = entry.and_then(|it| serde_json::from_slice(&it.value).ok()).unwrap_or_default();
+        self.tell(bricks, noted);
+        let mut next = Counters::new();
+        for brick in bricks {
+            let counter = self.raise_one(brick, noted).await.or(noted.get(&brick.id).copied());
+            next.extend(counter.map(|counter| (brick.id, counter)));
+        }
+        if next != *noted {
+            let value = serde_json::to_vec(&next).expect("numbers");
+            coordinator.txn(Txn::new().put(&key, value)).await?;
+            *noted = next;
+        }
+        Ok(())
+    }
+
+    /// Only a brick that runs is known to lie on its disk. The other copies blame one that does not for what it misses.
+    async fn raise_one(&self, brick: &CountedBrick, noted: &Counters) -> Option<u64> {
+        self.supervisor.brick(&brick.key.volume, &brick.key.path)?;
+        let (next, file) = (brick.next_counter(noted)?, counter_file(&brick.key));
+        let written = self.host.write_synced(&file, format!("{next}\n").as_bytes()).await;
+        written.inspect_err(|error| tracing::debug!(%error, file, "it is not raised")).ok()?;
+        Some(next)
+    }
+}
+
+fn counter_file(brick: &BrickKey) -> String {
+    format!("{}/{COUNTER_FILE}", brick.path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::supervise::sample::name;
+
+    fn check(counter: Option<u64>, noted: Option<u64>, next: Option<u64>) {
+        let brick = CountedBrick { key: BrickKey::new(&name("v"), "/b"), id: 1, counter };
+        let noted: Counters = noted.map(|noted| (1, noted)).into_iter().collect();
+        assert_eq!((brick.next_counter(&noted), brick.is_set_back(&noted)), (next, next.is_none()));
+    }
+
+    #[test]
+    fn only_a_counter_below_the_noted_one_tells_of_a_brick_that_was_set_back() {
+        check(Some(4), Some(5), None);
+        check(Some(5), Some(5), Some(6));
+        // The power was cut before it was noted, or the service was set back.
+        check(Some(6), Some(5), Some(7));
+        // The pool has moved to another service.
+        check(Some(6), None, Some(7));
+        // The brick was emptied, or an administrator has deleted the file.
+        check(None, Some(5), Some(6));
+        check(None, None, Some(1));
+    }
+}
