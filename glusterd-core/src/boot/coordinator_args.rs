@@ -65,10 +65,8 @@ pub enum CoordinatorCommand {
         file: PathBuf,
         #[arg(value_parser = url)]
         url: String,
-        /// Overwrite other records that the service has of this pool. With local: this node's store then
-        /// becomes the pool's, and the other nodes come over to it when they start
-        #[arg(long)]
-        replace: bool,
+        #[command(flatten)]
+        flags: RestoreFlags,
     },
     /// Says what to look at before a first start, or at any time; changes nothing. Also: glusterd check
     Check,
@@ -137,6 +135,18 @@ pub fn parse(words: &[OsString]) -> Result<CoordinatorWords, UsageError> {
     parse_words("glusterd coordinator", words)
 }
 
+/// How far a restore may go.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::Args)]
+pub struct RestoreFlags {
+    /// Overwrite other records that the service has of this pool. With local: this node's store then
+    /// becomes the pool's, and the other nodes come over to it when they start
+    #[arg(long)]
+    pub replace: bool,
+    /// Also on a node that has lost its files, and over the pool's records in a service that this node does not use
+    #[arg(long)]
+    pub force: bool,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -177,7 +187,10 @@ mod tests {
         check("renew-authority", CoordinatorCommand::RenewAuthority);
         check("force-new-quorum", CoordinatorCommand::ForceNewQuorum { yes: false });
         check("force-new-quorum --yes", CoordinatorCommand::ForceNewQuorum { yes: true });
-        check("restore /x zk://h/p", CoordinatorCommand::Restore { file, url, replace: false });
+        check(
+            "restore /x zk://h/p",
+            CoordinatorCommand::Restore { file, url, flags: RestoreFlags::default() },
+        );
     }
 
     #[test]

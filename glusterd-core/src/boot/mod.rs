@@ -38,7 +38,7 @@ pub mod volfile;
 pub use args::{Args, Invocation, XlatorOption, parse};
 pub use cmd_history::CmdHistory;
 pub use command_once::{CommandOnce, CommandOutput};
-pub use coordinator_args::{CoordinatorCommand, Side};
+pub use coordinator_args::{CoordinatorCommand, RestoreFlags, Side};
 pub use coordinator_settings::CoordinatorSettings;
 pub use http_settings::HttpSettings;
 pub use lifecycle::{Lifecycle, Ready, show};

@@ -76,7 +76,16 @@ impl Probe {
         let mut peer = peer.clone();
         let at = if release.shows_latest_name() { 0 } else { peer.hostnames.len() };
         peer.hostnames.insert(at, self.0.clone());
-        Commit { edits: vec![Edit::PutPeer(peer)], ..Commit::default() }
+        Commit {
+            edits: vec![Edit::PutPeer(peer)],
+            note: Some(self.already_listed()),
+            ..Commit::default()
+        }
+    }
+
+    /// Stock says it of a further name too, and tools take it to mean that no node was added.
+    fn already_listed(&self) -> String {
+        format!("Host {} port {} already in peer list", self.0, daemon_port())
     }
 
     fn take_in(&self, view: &View, candidate: &PeerCandidate) -> Result<Commit, Refusal> {
@@ -150,8 +159,7 @@ impl Operation for Probe {
             return Err(no(code::LOCALHOST, "Probe on localhost not needed").with_ret(0));
         }
         if candidate.has_rejoined || cx.view.others().any(|peer| peer.hostnames.contains(host)) {
-            let text = format!("Host {host} port {} already in peer list", daemon_port());
-            return Err(no(code::FRIEND, text).with_ret(0));
+            return Err(no(code::FRIEND, self.already_listed()).with_ret(0));
         }
         self.take_in(cx.view, &candidate).map(Some)
     }

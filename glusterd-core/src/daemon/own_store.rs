@@ -102,7 +102,7 @@ impl OwnStore for StoreMembership {
             return Some(why);
         }
         Some(format!(
-            "{why}. If nodes that are missing are lost for good, see 'glusterd coordinator \
+            "{why}. If nodes that are missing run, 'glusterd check' looks for a firewall. If they are lost for good, see 'glusterd coordinator \
              force-new-quorum'"
         ))
     }

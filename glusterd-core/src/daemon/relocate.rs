@@ -53,8 +53,8 @@ pub async fn relocate(
         CoordinatorCommand::Dump { url, file, pool } => {
             return desk.dump(&url, file.as_deref(), pool).await;
         }
-        CoordinatorCommand::Restore { file, url, replace } => {
-            return desk.restore(&file, &url, replace).await;
+        CoordinatorCommand::Restore { file, url, flags } => {
+            return desk.restore(&file, &url, flags).await;
         }
         CoordinatorCommand::Check => return check(&desk.settings, open).await,
         CoordinatorCommand::Keep { side, yes, force } => {

@@ -12,13 +12,14 @@ use super::lineage::noted_change;
 use super::machine::machine;
 use super::relocate::{LOCAL, Relocation};
 use super::restored_volume::{OptionDifference, RestoredVolumes};
+use crate::boot::RestoreFlags;
 use crate::membership::{Identity, IdentityFiles, noted_generation, noted_node, noted_pool};
 use crate::mirror::Mirror;
 use crate::model::{HostRename, NodeId, SnapshotName, VolumeName};
 use crate::store::transfer::Records;
 use crate::store::{LastChange, Pool, PoolMembership};
-use anyhow::{Context, anyhow, bail};
-use coord_api::ErrorKind;
+use anyhow::{Context, anyhow, bail, ensure};
+use coord_api::{ErrorKind, without_parameters};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -28,6 +29,12 @@ const NEW_STORE: &str = "The other nodes do not know this store: a master that s
                          restore. If there is none, remove coordination/local below the working directory on each of \
                          them while glusterd is stopped, start it here first, and then there.\n";
 
+/// Why a node without files is no place for a restore, as long as another node has its own.
+const LOST_FILES: &str = "nothing has been changed. This node has lost its files, so it cannot tell what has changed since the \
+                          backup. It would give clients the backup's volumes, and bricks or shards that came later would be \
+                          hidden from them. If another node still has its files, restore there; or, if the pool works, only \
+                          probe this node from it. If all nodes have lost their files, restore again with --force";
+
 /// The pool's nodes with their names.
 type NodeNames = BTreeMap<NodeId, BTreeSet<String>>;
 
@@ -36,7 +43,7 @@ impl Relocation {
         &self,
         file: &Path,
         url: &str,
-        replace: bool,
+        RestoreFlags { replace, force }: RestoreFlags,
     ) -> anyhow::Result<CommandAnswer> {
         let text = load(file).with_context(|| file.display().to_string())?;
         let mut records = Records::from_json(&text).with_context(|| file.display().to_string())?;
@@ -55,6 +62,11 @@ impl Relocation {
         let is_member = |node: &NodeId| nodes.contains_key(node) || is_own_pool || url == LOCAL;
         let node = noted.filter(is_member);
         let kept = self.keep_what_runs(&mut records, is_own_pool).await?;
+        if !force && node.is_some() {
+            ensure!(!kept.has_lost_files || nodes.len() <= 1, LOST_FILES);
+            let used = without_parameters(self.settings.coordinator.url.as_str());
+            ensure!(!replace || used == without_parameters(url), not_in_use(url, used));
+        }
         let is_known = url == LOCAL && self.take_store_over(replace).await?;
         let service = self.open(url).await?;
         // Records that cannot be read may be why the backup is needed.
@@ -110,7 +122,7 @@ impl Relocation {
         // A node that has lost its files knows of no peers, and so of none that has gone. One that was alone may have deleted all.
         let is_alone = is_own_pool && records.nodes().len() <= 1;
         if files.others().next().is_none() && files.volumes.is_empty() && !is_alone {
-            kept.after = Some(LastChange::default());
+            (kept.after, kept.has_lost_files) = (Some(LastChange::default()), true);
         } else if is_own_pool {
             let me = noted_node(&host).await;
             let has_gone = |node: &NodeId| !files.peers.contains_key(node) && Some(*node) != me;
@@ -185,6 +197,15 @@ impl Relocation {
     }
 }
 
+/// Why a restore over the records at `url` would have no effect on a node that uses another service.
+fn not_in_use(url: &str, used: &str) -> String {
+    format!(
+        "nothing has been changed. This node uses {used}, so a restore into {url} would not count: name the service that is \
+         in use. If the pool is to use {url} from now on, set '[coordinator] url' on all nodes first, or add --force",
+        url = without_parameters(url)
+    )
+}
+
 /// What stays as it is, whatever the backup says, and who comes back by it.
 #[derive(Default)]
 struct KeptAtRestore {
@@ -197,6 +218,8 @@ struct KeptAtRestore {
     revived: Vec<VolumeName>,
     revived_snapshots: Vec<SnapshotName>,
     stopped_removals: Vec<VolumeName>,
+    /// The node knows nothing of the pool, so nothing can be kept.
+    has_lost_files: bool,
     /// The last change that the node's files hold; `None`: it is not known.
     after: Option<LastChange>,
 }

@@ -122,11 +122,13 @@ impl Takeover {
         }
         self.decisions.settled().await;
         self.store.set_readiness(Readiness::Ready);
-        if let Some(bootstrap) = &self.bootstrap {
+        let forget_votes = async {
+            let Some(bootstrap) = &self.bootstrap else { return };
             // Also one that was given before a restart.
             bootstrap.bootstrap_state.vote.forget().await;
-        }
-        self.lineage.follow(&self.store).await;
+            bootstrap.bootstrap_state.vote.forget_in_each_pool(&self.store).await;
+        };
+        tokio::join!(forget_votes, self.lineage.follow(&self.store));
     }
 
     async fn attempt(&self, searching: &Notify, earlier: &mut EarlierAttempts) -> Result<Attempt> {

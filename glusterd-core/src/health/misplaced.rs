@@ -116,8 +116,7 @@ async fn misplaced(
             return None;
         }
         if !is_found {
-            let (name, mut runs_at) = (name.clone(), daemon.addresses.clone());
-            runs_at.retain(|at| !matches!(at, IpAddr::V6(at) if at.is_unicast_link_local()));
+            let (name, runs_at) = (name.clone(), daemon.routed_addresses());
             first.get_or_insert(MisplacedMember { name, leads_to, runs_at, has_bricks });
         }
     }

@@ -22,6 +22,8 @@ use tokio_util::sync::CancellationToken;
 /// Between attempts to get a session; the coordinator paces its own reconnects.
 const RETRY: Duration = Duration::from_secs(1);
 const RETRY_LEAST: Duration = Duration::from_millis(20);
+/// Between two looks at the machine's addresses.
+pub const ADDRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The session under which this node is announced; `None` between two.
 pub type Announced = watch::Sender<Option<Arc<dyn Session>>>;
@@ -147,7 +149,6 @@ impl Announcement {
     ) -> bool {
         let about = Registered::of(&*self.host, self.bind_address.as_deref(), place).await;
         let here = about.addresses.clone();
-        let about = serde_json::to_vec(&about).expect("text and numbers");
         let alive = Key::ephemeral(&ALIVE, &place.pool.alive_name(place.node), session.id(), 0);
         let name = place.node.to_string();
         let registered = Key::ephemeral(&REGISTRY, &name, session.id(), 0);
@@ -155,7 +156,8 @@ impl Announcement {
             tracing::error!("this node cannot be announced");
             return false;
         };
-        let txn = Txn::new().put_ephemeral(&alive, "{}").put_ephemeral(&registered, about);
+        let txn =
+            Txn::new().put_ephemeral(&alive, "{}").put_ephemeral(&registered, about.to_json());
         if let Err(error) = session.txn(txn).await {
             tracing::warn!(%error, "this node could not be announced");
             return false;
@@ -172,9 +174,32 @@ impl Announcement {
                 drop(lost);
                 tracing::info!("the session with the coordination service has ended");
             }
+            () = self.follow_addresses(session, &registered, about) => {}
             () = stop.cancelled() => {}
         }
         stop.is_cancelled()
+    }
+
+    /// Registers the machine's addresses anew when they change, as with a further network or a floating address: others tell
+    /// a member from a copy by them. Never completes.
+    async fn follow_addresses(&self, session: &Arc<dyn Session>, key: &Key, mut about: Registered) {
+        if self.bind_address.is_some() {
+            return std::future::pending().await;
+        }
+        loop {
+            sleep(ADDRESS_INTERVAL).await;
+            let Ok(addresses) = self.host.own_addresses() else { continue };
+            let mut now = about.clone();
+            now.addresses = addresses;
+            if now.routed_addresses() != about.routed_addresses() {
+                match session.txn(Txn::new().put_ephemeral(key, now.to_json())).await {
+                    Ok(_) => about = now,
+                    Err(error) => {
+                        tracing::debug!(%error, "the new addresses are not registered yet")
+                    }
+                }
+            }
+        }
     }
 }
 

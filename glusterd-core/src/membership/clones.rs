@@ -38,8 +38,8 @@ pub async fn elsewhere_before(
 ) -> coord_api::Result<Vec<IpAddr>> {
     let mut announced = announcements(coordinator, node).await?;
     let own = announced.iter().find(|entry| entry.owner == Some(session));
-    let own = own.ok_or(ErrorKind::SessionLost)?.modified;
-    announced.retain(|entry| entry.modified < own);
+    let own = own.ok_or(ErrorKind::SessionLost)?.created;
+    announced.retain(|entry| entry.created < own);
     Ok(others(&machines(&announced), here))
 }
 

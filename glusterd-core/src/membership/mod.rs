@@ -28,7 +28,7 @@ mod stock_changes;
 mod visit;
 mod vote;
 
-pub use alive::{Announced, Announcement};
+pub use alive::{ADDRESS_INTERVAL, Announced, Announcement};
 pub use bootstrap::{BootstrapState, PoolBootstrap};
 pub use clones::{elsewhere, warn_of_clones};
 pub use former_members::keep_former_members_out;

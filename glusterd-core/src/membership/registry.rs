@@ -50,6 +50,16 @@ impl Registered {
         Pool(self.pool)
     }
 
+    /// Without link-local addresses, which come and go with every container.
+    pub fn routed_addresses(&self) -> Vec<IpAddr> {
+        let is_routed = |at: &IpAddr| !matches!(at, IpAddr::V6(at) if at.is_unicast_link_local());
+        self.addresses.iter().copied().filter(is_routed).collect()
+    }
+
+    pub(super) fn to_json(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("text and numbers")
+    }
+
     fn places(&self) -> BTreeSet<IpAddr> {
         self.addresses.iter().copied().collect()
     }

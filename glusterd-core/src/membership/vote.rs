@@ -4,8 +4,10 @@
 //! two nodes can never have a majority at the same time. The vote outlives a restart: whoever has it
 //! may have begun meanwhile.
 
+use super::own_store::is_free;
 use crate::host::Host;
 use crate::model::NodeId;
+use crate::store::Store;
 use std::io;
 use std::sync::Arc;
 use tokio::sync::Mutex;
@@ -66,6 +68,18 @@ impl BeginVote {
                 tracing::warn!(path = self.path(), %error, "a vote that is over stays written down");
             }
             *given_to = Some(None);
+        }
+    }
+
+    /// Forgets the vote whenever the node stops being alone and empty, until the store is gone. While it is alone it gives
+    /// its vote to anybody, and one that stayed would count when the pool has to begin anew.
+    pub async fn forget_in_each_pool(&self, store: &Store) {
+        let mut views = store.followed();
+        while views.wait_for(|now| !is_free(&now.view)).await.is_ok() {
+            self.forget().await;
+            if views.wait_for(|now| is_free(&now.view)).await.is_err() {
+                return;
+            }
         }
     }
 

@@ -10,8 +10,8 @@ use super::node::CATCH_UP;
 use super::patience::time_for;
 use super::pool_nodes::PoolNodes;
 use super::refusals::{
-    Away, busy, not_ready, not_taken_back, refuse_beside_stock, refuse_without_quorum, refused,
-    unconverged_text, unreachable, with_exchange,
+    Away, busy, not_ready, not_taken_back, refuse_beside_members_behind, refuse_beside_stock,
+    refuse_without_quorum, refused, unconverged_text, unreachable, with_exchange,
 };
 use super::request::{NodeRequest, RemoveUnowned};
 use crate::membership::Trouble;
@@ -138,7 +138,7 @@ impl Engine {
             if matches!(access, Access::Change(_)) {
                 versioned = self.changeable(versioned, until).await?;
             }
-            self.admit(op, &access, &versioned.view)?;
+            self.admit(op, &access, &versioned.view, until).await?;
             let cx = PlanContext::new(&versioned.view, &self.node, fresh, nodes, until);
             let mut filled = reply.clone();
             let decided = op.run(&cx, &mut filled).await;
@@ -183,12 +183,19 @@ impl Engine {
     }
 
     /// Refuses what the state of the pool's members does not allow.
-    fn admit(&self, op: &dyn Operation, access: &Access, view: &View) -> Result<(), Refusal> {
+    async fn admit(
+        &self,
+        op: &dyn Operation,
+        access: &Access,
+        view: &View,
+        until: Instant,
+    ) -> Result<(), Refusal> {
         refuse_without_quorum(op, access, view)?;
-        match op.moves_files() {
-            true => refuse_beside_stock(&self.store.stock_members.names(view)),
-            false => Ok(()),
+        if !op.moves_files() {
+            return Ok(());
         }
+        refuse_beside_stock(&self.store.stock_members.names(view))?;
+        refuse_beside_members_behind(&self.nodes.members_behind(view, until).await)
     }
 
     /// A view from which the configuration may be changed. Reads may show all there is where nothing can be

@@ -30,6 +30,19 @@ const LOOK_AGAIN_FIRST: Duration = Duration::from_millis(2);
 
 impl LocalNode {
     pub(super) async fn find_peer(&self, name: &str) -> Result<PeerCandidate, Refusal> {
+        match self.look_for_peer(name).await {
+            // A member that has just got the address has not registered it yet, and looks like a copy of itself.
+            Err(refusal)
+                if refusal.errno == SAME_UUID && self.store.view().others().next().is_some() =>
+            {
+                tokio::time::sleep(membership::ADDRESS_INTERVAL * 3 / 2).await;
+                self.look_for_peer(name).await
+            }
+            found => found,
+        }
+    }
+
+    async fn look_for_peer(&self, name: &str) -> Result<PeerCandidate, Refusal> {
         let mut candidate = PeerCandidate::default();
         let addresses = self.host.addresses(name).await.unwrap_or_default();
         candidate.addresses = addresses.iter().map(ToString::to_string).collect();

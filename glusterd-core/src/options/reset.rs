@@ -15,6 +15,7 @@ use crate::model::{Kind, Refusal, SCHEDULE, Status, Transport, Volume};
 
 /// Nobody who puts options back to their defaults means to end snapshots, or to give the volume's room to others.
 const NO_TUNING: [&str; 2] = [SCHEDULE, PROMISED];
+const FAMILY: &str = "transport.address-family";
 
 /// A request of `volume reset`.
 #[derive(Clone, Copy, Debug)]
@@ -80,7 +81,9 @@ fn reset_volume(
         Some(key) => vec![key.to_owned()],
         None => {
             let all = volume.options.iter().map(|(key, _)| key);
-            all.filter(|key| !NO_TUNING.contains(key)).map(str::to_owned).collect()
+            all.filter(|key| !NO_TUNING.contains(key) && !is_only_family(volume, key))
+                .map(str::to_owned)
+                .collect()
         }
     };
     let (mut kept, mut removed) = (false, false);
@@ -88,6 +91,7 @@ fn reset_volume(
         match pool.map.find(key).map_or(Reset::Free, |opt| opt.reset) {
             Reset::Never => kept |= !force,
             Reset::Forced if !force => kept = true,
+            Reset::Free if !force && may_hide_shards(volume, key) => kept = true,
             Reset::Free | Reset::Forced => {
                 removed = true;
                 after.options.remove(key);
@@ -113,17 +117,28 @@ fn reset_volume(
     Ok(ResetChange { change: OptionChange { volumes: vec![after], global: None }, note })
 }
 
+/// A volume on IPv6 may have no other addresses. Stock puts `inet` back, and all of its mounts fail.
+fn is_only_family(volume: &Volume, key: &str) -> bool {
+    key == FAMILY && volume.options.value(FAMILY) == Some("inet6")
+}
+
+/// Without the option clients see the first shard of each file alone. Stock's CLI asks before `set` switches it off, and
+/// not before `reset` does.
+fn may_hide_shards(volume: &Volume, key: &str) -> bool {
+    key == "features.shard" && volume.options.is_on(key) && volume.status != Status::Created
+}
+
 /// What a reset of `key`, or of all, puts back. Two of them come back after any reset, as stock
 /// has it.
 fn set_defaults(volume: &mut Volume, op_version: u32, key: Option<&str>) {
     let asked = |name: &str| key.is_none_or(|key| key == name);
     let quota = volume.options.is_on("features.quota");
-    let tcp = volume.transport == Transport::Tcp;
+    let tcp = volume.transport == Transport::Tcp && !is_only_family(volume, FAMILY);
     let young = volume.status == Status::Created && volume.layout.kind == Kind::Replicate;
     let rows = [
         (30_800, asked("nfs.disable"), "nfs.disable", "on"),
         (30_700, quota && asked("features.quota-deem-statfs"), "features.quota-deem-statfs", "on"),
-        (30_900, tcp && asked("transport.address-family"), "transport.address-family", "inet"),
+        (30_900, tcp && asked(FAMILY), FAMILY, "inet"),
         (70_000, true, "storage.fips-mode-rchecksum", "on"),
         (90_000, young, "cluster.granular-entry-heal", "on"),
     ];

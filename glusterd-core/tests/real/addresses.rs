@@ -109,3 +109,13 @@ fn a_built_in_store_whose_nodes_have_all_moved_goes_on() {
     field.each(&all, |node| field.start(node));
     field.until("a change", SETTLE, |field| field.gluster(4, "volume set v user.a b").exit == 0);
 }
+
+/// As when a storage network, or a floating address, is added to a pool that runs.
+#[test]
+fn an_address_that_a_member_has_just_got_becomes_another_name_of_it() {
+    let field = Field::pool(Plan::of(Backend::Local, 2), 2);
+    let add = "ip addr add 10.9.2.7/24 dev $(ip -o route get 10.9.1.2 | cut -d' ' -f5)";
+    assert_eq!(field.node(2).sh(add).exit, 0);
+    assert!(field.must(1, "peer probe 10.9.2.7").contains("already in peer list"));
+    assert!(field.must(1, "peer status").contains("Other names:\n10.9.2.7"));
+}

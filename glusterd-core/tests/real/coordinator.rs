@@ -221,6 +221,24 @@ fn a_lost_server_quorum_is_a_finding_with_a_way_out() {
 }
 
 #[test]
+fn a_restore_that_would_not_count_or_would_hide_files_is_refused() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 2), 2);
+    field.must(1, "volume create v replica 2 node{1,2}:/srv/b/v force");
+    let url =
+        field.node(1).sh("sed -n 's/^url = \"\\(.*\\)\"/\\1/p' /etc/glusterfs/glusterd.toml").out;
+    let url = url.trim();
+    assert_eq!(coordinator(&field, 1, &format!("dump {url} /run/before.json")).exit, 0);
+    field.each(&[1, 2], |node| field.node(node).end("TERM"));
+    let refused = coordinator(&field, 1, "restore --replace /run/before.json local:");
+    assert!(refused.exit != 0 && refused.err.contains("This node uses etcd://"), "{refused:?}");
+    assert_eq!(field.node(1).sh("cd /var/lib/glusterd && rm -r vols peers coordination").exit, 0);
+    let restore = format!("restore --replace /run/before.json {url}");
+    let refused = coordinator(&field, 1, &restore);
+    assert!(refused.exit != 0 && refused.err.contains("has lost its files"), "{refused:?}");
+    assert_eq!(coordinator(&field, 1, &format!("{restore} --force")).exit, 0);
+}
+
+#[test]
 fn a_single_node_gets_its_only_volume_back() {
     let node = Sandbox::started(Kind::Ours);
     node.must("volume create v node1:/srv/b/v force");

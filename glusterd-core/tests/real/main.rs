@@ -32,6 +32,7 @@ mod motion;
 mod network;
 mod normal;
 mod on_gluster;
+mod one_way;
 mod operators;
 mod packaging;
 mod pains;

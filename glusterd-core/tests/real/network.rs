@@ -221,6 +221,23 @@ fn users_of_a_member_do_not_speak_for_it() {
     field.agree(&[1, 2]).unwrap();
 }
 
+/// It would count when the pool has to begin anew, and nobody would get a majority.
+#[test]
+fn a_vote_that_a_stranger_has_got_from_a_new_node_ends_with_the_probe() {
+    let field = Field::new(Plan::of(Backend::Local, 2));
+    field.each(&[1, 2], |node| field.start(node));
+    field.must(1, "pool list");
+    let uuid = "11111111-1111-4111-8111-111111111111";
+    must(
+        field.node(2),
+        &format!("{ASK_AS_MEMBER}\nuuid = '{uuid}'\nassert ask(vote, 1001)[0] == 0"),
+    );
+    let vote = |field: &Field| field.node(1).read("/var/lib/glusterd/coordination/vote");
+    assert_eq!(vote(&field), uuid);
+    field.must(1, "peer probe node2");
+    field.until("it is forgotten", SETTLE, |field| vote(field).is_empty());
+}
+
 /// Bricks and rebalances report to their own daemon over either family: `::1`, and IPv4 in IPv6.
 #[test]
 fn own_processes_are_known_by_every_address() {

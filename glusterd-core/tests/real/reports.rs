@@ -342,3 +342,22 @@ fn bricks_whose_files_would_have_one_name_are_refused() {
     }
     sandbox.must("volume create w node1:/srv/b/a/1 force");
 }
+
+#[test]
+fn a_reset_leaves_shards_and_ipv6() {
+    let sandbox = Sandbox::started(Kind::Ours);
+    sandbox.must("volume create v node1:/srv/b/v force");
+    sandbox.must("volume start v");
+    for option in ["features.shard on", "transport.address-family inet6", "user.mark 1"] {
+        sandbox.must(&format!("volume set v {option}"));
+    }
+    let left = |command: &str| {
+        sandbox.must(command);
+        let info = sandbox.gluster("volume info v").out;
+        ["shard: on", "family: inet6", "user.mark"].map(|option| info.contains(option))
+    };
+    assert_eq!(left("volume reset v"), [true, true, false]);
+    assert!(sandbox.gluster("volume reset v features.shard").err.contains("is protected"));
+    assert_eq!(left("volume reset v force"), [false, true, false]);
+    assert_eq!(left("volume reset v transport.address-family"), [false, false, false]);
+}

@@ -22,7 +22,10 @@ impl RaftNode {
     pub(super) async fn serve_raft(&self, request: PeerRequest) -> PeerResponse {
         match &request {
             PeerRequest::Vote { vote, last, .. } => {
-                if !self.voting.may_lead(&(*vote).into(), last.map(LogId::from)) {
+                let vote = Vote::from(*vote);
+                if !self.voting.may_lead(&vote, last.map(LogId::from))
+                    || self.leader_contact.refuses(vote.leader_id.node_id)
+                {
                     let last = self.voting.report(None).and_then(|known| known.last);
                     return PeerResponse::Vote { vote: self.own_vote(), granted: false, last };
                 }
@@ -34,6 +37,11 @@ impl RaftNode {
                 if self.voting.is_outdated(&(*vote).into()) {
                     return network::serve(&self.raft, request).await;
                 }
+                let leader = Vote::from(*vote).leader_id.node_id;
+                if self.leader_contact.refuses(leader) {
+                    return PeerResponse::Failed("this member cannot reach the leader".into());
+                }
+                self.leader_contact.hear(leader);
                 let ids = prev.iter().chain(entries.iter().map(|entry| &entry.id));
                 if let Err(why) = self.check_history(ids.map(|id| LogId::from(*id))).await {
                     return PeerResponse::Failed(why);

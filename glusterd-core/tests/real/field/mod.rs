@@ -205,6 +205,12 @@ impl Field {
         self.wires.close_port(port, node);
     }
 
+    /// From now on no other node reaches this port of the node; clients do, and it reaches theirs.
+    pub fn close_port_of(&self, node: usize, port: u16) {
+        let others = self.all().filter(|other| *other != node);
+        others.for_each(|other| self.wires.close_port_between(port, other, node));
+    }
+
     /// The same for the machine of the coordination service.
     pub fn cut_off_service(&self) {
         self.wires.cut_off(CENTER);

@@ -106,6 +106,14 @@ impl Wires {
         assert_eq!(done.exit, 0, "{done:?}");
     }
 
+    /// For what one machine sends to another.
+    pub fn close_port_between(&self, port: u16, from: usize, to: usize) {
+        let done = self.router.sh(&format!(
+            "ip rule add pref 10 from 10.9.{from}.0/24 to 10.9.{to}.0/24 ipproto tcp dport {port} blackhole"
+        ));
+        assert_eq!(done.exit, 0, "{done:?}");
+    }
+
     pub fn record(&self, program: &str) -> Child {
         let running = self.router.spawn(&format!("python3 - <<'E'\n{program}\nE"));
         let there = "test -e /run/packets";
