@@ -159,14 +159,18 @@ impl View {
 
     /// The same, were these members up.
     pub fn is_server_quorum(&self, up: &BTreeSet<NodeId>) -> bool {
+        up.len() >= self.server_quorum()
+    }
+
+    /// How many members have to be up for server quorum.
+    pub fn server_quorum(&self) -> usize {
         let members = self.others().count() + 1;
         let ratio = self.global.options.value("cluster.server-quorum-ratio");
         let percent = ratio.and_then(|text| text.trim_end_matches('%').trim().parse::<f64>().ok());
-        let needed = match percent {
+        match percent {
             Some(percent) => (members as f64 * percent / 100.0).ceil() as usize,
             None => members / 2 + 1,
-        };
-        up.len() >= needed
+        }
     }
 
     /// Volumes that want server quorum while there is none: their bricks stop, and they are not

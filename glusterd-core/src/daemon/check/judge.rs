@@ -126,14 +126,26 @@ impl CheckedNode<'_> {
         let stock = self.peers_that(|found| found == PeerFinding::OtherDaemon);
         let volumes: Vec<&str> =
             self.view.under_server_quorum().map(|volume| volume.name.as_str()).collect();
-        (!stock.is_empty() && !volumes.is_empty()).then(|| {
-            format!(
-                "cluster.server-quorum-type is server for {}, and the glusterd of GlusterFS still runs on {stock}: \
-                 exchange one node at a time, and the next one when 'gluster peer status' there shows all as \
-                 connected",
-                volumes.join(", ")
-            )
-        })
+        if stock.is_empty() || volumes.is_empty() {
+            return None;
+        }
+        let answers = |found: &PeerFinding| {
+            matches!(found, PeerFinding::OtherDaemon | PeerFinding::Present { .. })
+        };
+        let running = self.peers.iter().filter(|(_, found)| answers(found)).count();
+        let advice = match running >= self.view.server_quorum() {
+            true => {
+                "exchange one node at a time, and the next one when 'gluster peer status' there shows all as connected"
+            }
+            false => {
+                "the other nodes that run are no quorum while this one is exchanged, and writes would fail. Until all are \
+                 exchanged: 'gluster volume set VOLUME cluster.server-quorum-type none'"
+            }
+        };
+        Some(format!(
+            "cluster.server-quorum-type is server for {}, and the glusterd of GlusterFS still runs on {stock}: {advice}",
+            volumes.join(", ")
+        ))
     }
 
     fn of_other_service(&self) -> Option<String> {
@@ -224,6 +236,9 @@ mod tests {
         check(node(&with_quorum, &stock).notes(), &["Clock and disk of b were not"]);
         check(node(&with_quorum, &[]).findings(), &[]);
         check(node(&without, &stock).findings(), &[]);
+        let of_two = crate::supervise::sample::with_other(with_quorum.clone());
+        check(node(&of_two, &stock).findings(), &["are no quorum while this one is exchanged"]);
+        check(node(&with_quorum, &stock).findings(), &["one node at a time"]);
     }
 
     #[test]
