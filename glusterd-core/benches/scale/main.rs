@@ -134,14 +134,10 @@ impl World {
     fn change_and_lose_one(&mut self) {
         let (count, last) = (self.nodes.len(), self.nodes.len() - 1);
         self.step("one `volume set`, until all know", 1, |world| {
-            world.set("v0", "64MB");
-            world.until("all know", |world| {
-                let knows = |view: Arc<View>| {
-                    let volume = view.volume("v0");
-                    volume.is_some_and(|v| v.options.value("performance.cache-size").is_some())
-                };
-                world.views().all(knows)
-            });
+            world.set("network.ping-timeout", "30");
+        });
+        self.step("one `volume set` that asks every node first, until all know", 1, |world| {
+            world.set("performance.cache-size", "64MB");
         });
         self.step("one node's death, until all know", 1, |world| {
             world.kill(last);
@@ -252,10 +248,12 @@ impl World {
         }
     }
 
-    fn set(&self, volume: &str, value: &str) {
-        let key = ("key1", "performance.cache-size");
-        let pairs = [("volname", volume), key, ("value1", value), ("count", "1")];
+    /// Sets an option of the first volume, and waits until all nodes know it.
+    fn set(&self, key: &str, value: &str) {
+        let pairs = [("volname", "v0"), ("key1", key), ("value1", value), ("count", "1")];
         self.run(SET, &pairs).unwrap();
+        let knows = |view: Arc<View>| view.volume("v0").is_some_and(|it| it.options.contains(key));
+        self.until("all know", |world| world.views().all(knows));
     }
 
     /// Fresh daemons that are taken in one after the other.
