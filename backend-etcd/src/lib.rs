@@ -1,10 +1,10 @@
 //! The Coordinator on etcd 3.4 and later: `etcd://h1:2379,h2:2379/prefix?ca=FILE&...`.
 //!
 //! What etcd gives natively: multi-key transactions, revisions, leases. What is added here: calls
-//! that move on from a dead or silent server ([`pool`]), and one watch per space that finds its way
-//! back after every loss ([`follow`]). Costs beyond the plain request: two compares in each
+//! that move on from a dead or silent server (`pool`), and one watch per space that finds its way
+//! back after every loss (`follow`). Costs beyond the plain request: two compares in each
 //! transaction and read (the cluster's identity), one more in those of a session; one small read each
-//! detect/4 on each connection in use ([`probe`]).
+//! detect/4 on each connection in use (`probe`).
 //!
 //! Parameters: `ca`, `cert`, `key` (PEM files), `credentials` (a file `USER:PASSWORD`).
 

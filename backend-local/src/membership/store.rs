@@ -134,6 +134,18 @@ impl LocalStore {
             StoreRoute::Member { node, .. } => Some((node.disk.failure(), Arc::downgrade(node))),
             StoreRoute::Masters(_) => None,
         };
+        let unreached = match &self.route {
+            StoreRoute::Member { node, .. } => Some(node.unreached()),
+            StoreRoute::Masters(_) => None,
+        };
+        let not_reached = async move {
+            if let Some(mut unreached) = unreached
+                && unreached.wait_for(|unreached| *unreached).await.is_ok()
+            {
+                return;
+            }
+            std::future::pending().await
+        };
         let ended = async move {
             match reopen {
                 Some(reopen) => reopen.cancelled().await,
@@ -154,6 +166,7 @@ impl LocalStore {
                 () = stopped.cancelled() => None,
                 () = ended => Some(ReopenReason::ClusterEnded),
                 () = failed => Some(ReopenReason::DiskFailed),
+                () = not_reached => Some(ReopenReason::NotReached),
             }
         }
     }
@@ -166,6 +179,8 @@ pub(super) enum ReopenReason {
     ClusterEnded,
     /// The disk fails, and other nodes have the data.
     DiskFailed,
+    /// The member of this process gets no entries, and the handles have no way to the other masters.
+    NotReached,
 }
 
 /// For tests.

@@ -39,7 +39,8 @@ impl MisplacedMember {
              reach it"
         );
         let remedy = format!(
-            "If the machine at {runs_at} is a copy of {name}, stop glusterd there and remove what /var/lib/glusterd holds. If \
+            "If the machine at {runs_at} should have {leads_to} too, bring that interface up. If it is a copy of {name}, stop \
+             glusterd there and remove what /var/lib/glusterd holds. If \
              {name} has moved there, let its name lead there on all nodes and clients, or give it another one: 'glusterd node \
              rename {name} NEW'"
         );

@@ -9,19 +9,13 @@ use super::request::{AskRebalance, NodeRequest};
 use super::response::{GONE, NodeResponse, UNASKED};
 use super::silence::{bounded, silent};
 use crate::membership::Unanswered;
-use crate::model::{NodeId, Peer};
+use crate::model::NodeId;
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
-use crate::store::View;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
-
-/// A daemon that does not reach the coordination service waits five seconds for it before it says who it is.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// A daemon that has started, or has seen the service come back, has a session sooner.
-const SESSION_TIMEOUT: Duration = Duration::from_secs(4);
+use tokio::time::Instant;
 
 /// Calls into bricks, and into helper daemons, that change no configuration and stop nothing.
 const BRICK_LOOKS: &[BrickProc] = &[BrickProc::XLATOR_INFO, BrickProc::STATUS];
@@ -111,26 +105,7 @@ impl PoolNodes {
         responses
     }
 
-    /// Names of the members whose daemons answer and have no session: they serve what they knew last. One that has just
-    /// started is waited for.
-    pub(super) async fn members_behind(&self, view: &View, until: Instant) -> Vec<String> {
-        let asked_until = until.min(Instant::now() + ANSWER_TIMEOUT);
-        let absent = view.others().filter(|peer| !view.alive.contains(&peer.id));
-        let looks = absent.map(async |peer| {
-            let response = self.ask_directly(peer.id, &NodeRequest::GetMachine, asked_until).await;
-            matches!(response, NodeResponse::Machine(_)).then_some(peer)
-        });
-        let mut running: Vec<&Peer> = join_all(looks).await.into_iter().flatten().collect();
-        let mut views = self.local.store.subscribe();
-        let are_all_back = views.wait_for(|now| {
-            running.retain(|peer| !now.view.alive.contains(&peer.id));
-            running.is_empty()
-        });
-        drop(timeout_at(until.min(Instant::now() + SESSION_TIMEOUT), are_all_back).await);
-        running.iter().filter_map(|peer| peer.hostnames.first().cloned()).collect()
-    }
-
-    async fn ask_directly(
+    pub(super) async fn ask_directly(
         &self,
         node: NodeId,
         request: &NodeRequest,

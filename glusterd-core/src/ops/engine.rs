@@ -10,8 +10,8 @@ use super::node::CATCH_UP;
 use super::patience::time_for;
 use super::pool_nodes::PoolNodes;
 use super::refusals::{
-    Away, busy, not_ready, not_taken_back, refuse_beside_members_behind, refuse_beside_stock,
-    refuse_without_quorum, refused, unconverged_text, unreachable, with_exchange,
+    Away, busy, not_ready, not_taken_back, refuse_beside_stock, refuse_without_quorum, refused,
+    unconverged_text, unreachable, with_exchange,
 };
 use super::request::{NodeRequest, RemoveUnowned};
 use crate::membership::Trouble;
@@ -195,7 +195,7 @@ impl Engine {
             return Ok(());
         }
         refuse_beside_stock(&self.store.stock_members.names(view))?;
-        refuse_beside_members_behind(&self.nodes.members_behind(view, until).await)
+        self.nodes.refuse_beside_members_behind(view, until).await
     }
 
     /// A view from which the configuration may be changed. Reads may show all there is where nothing can be

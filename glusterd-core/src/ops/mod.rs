@@ -3,6 +3,7 @@
 //! A command decides, the engine acts. There is no undo: before the commit nothing has happened that
 //! matters, after it nodes converge however often they crash.
 
+mod behind;
 mod changed;
 mod command;
 mod command_hooks;

@@ -17,6 +17,8 @@ impl LocalNode {
             revision: self.store.view().revision,
             store: self.working_store(),
             cluster: Some(self.cluster()),
+            is_held: self.store.readiness().borrow().why_held().is_some()
+                || !self.converger.kept().is_empty(),
         }
     }
 }

@@ -121,22 +121,6 @@ pub(super) fn refuse_beside_stock(stock: &[String]) -> Result<(), Refusal> {
     )))
 }
 
-/// The same holds for members that run and do not reach the coordination service.
-///
-/// # Errors
-/// There are such members; `behind` has their names.
-pub(super) fn refuse_beside_members_behind(behind: &[String]) -> Result<(), Refusal> {
-    if behind.is_empty() {
-        return Ok(());
-    }
-    Err(Refusal::staged(format!(
-        "glusterd runs on {} without a session with the coordination service: its clients would not hear of this change, and \
-         miss files or write them to the wrong bricks. 'glusterd check' there says why. Put that right first, or stop glusterd \
-         there.",
-        behind.join(", ")
-    )))
-}
-
 /// As stock begins it, and then what the node says of it.
 pub(super) fn unconverged_text(view: &View, failed: &[NodeFailed]) -> String {
     let text = |(node, text): &NodeFailed| {

@@ -222,6 +222,8 @@ pub struct MachineFacts {
     pub store: Option<(Uuid, Uuid)>,
     /// The id of its coordination service, whether that works or not.
     pub cluster: Option<Uuid>,
+    /// It goes by another state of the pool, or of a volume, than the coordination service has.
+    pub is_held: bool,
 }
 
 /// A rebalance or brick removal as one node sees it.

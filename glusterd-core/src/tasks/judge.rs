@@ -22,6 +22,9 @@ use tokio::time::sleep;
 const INTERVAL: Duration = Duration::from_secs(60);
 /// Several changes come together.
 const PAUSE: Duration = Duration::from_millis(200);
+/// Of findings, to all nodes together.
+const SENT_BYTES_PER_S: f64 = 250_000.0;
+const PAUSE_MAX: Duration = Duration::from_secs(10);
 const VIEW_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What the elected node finds out by itself, beside what nodes register.
@@ -55,7 +58,7 @@ pub async fn judge(
         (observed.split_brain.found(), observed.misplaced.subscribe());
     loop {
         let view = views.borrow_and_update().view.clone();
-        let now = host.unix_time_s();
+        let (now, mut pause) = (host.unix_time_s(), PAUSE);
         if view.freshness == Freshness::Current {
             let service = coordinator.info();
             let reports = read(&reports.image(), &view);
@@ -84,6 +87,7 @@ pub async fn judge(
             let is_old = now.abs_diff(last.at) >= INTERVAL.as_secs();
             if is_old || (&health.findings, health.more) != (&last.findings, last.more) {
                 let value = serde_json::to_vec(&health).expect("texts and numbers");
+                pause = pause_after(value.len(), view.alive.len());
                 let txn = leadership.guard(Txn::new().put(&key, value));
                 if coordinator.txn(txn).await?.committed().is_none() {
                     return Ok(());
@@ -100,8 +104,14 @@ pub async fn judge(
             _ = misplaced.changed() => {}
             () = sleep(INTERVAL) => {}
         }
-        sleep(PAUSE).await;
+        sleep(pause).await;
     }
+}
+
+/// Every node is sent all findings at each write. When many nodes come back one after the other, those of the absent ones
+/// would be sent anew five times a second.
+fn pause_after(bytes: usize, nodes: usize) -> Duration {
+    Duration::from_secs_f64(bytes as f64 * nodes as f64 / SENT_BYTES_PER_S).clamp(PAUSE, PAUSE_MAX)
 }
 
 async fn open_reports(store: &Store) -> coord_api::Result<PrefixView> {

@@ -2,24 +2,35 @@
 
 use super::field::{Backend, Field, Plan, SETTLE};
 
-#[test]
-fn a_leader_that_nobody_reaches_gives_way() {
-    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
-    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
-    let status = field.node(1).sh("glusterd coordinator status").out;
+fn leader(field: &Field) -> usize {
+    let status = field.node(2).sh("glusterd coordinator status").out;
     let leads = |node: &usize| {
         status.lines().any(|line| line.contains(&format!("node{node} ")) && line.contains("leader"))
     };
-    let leader = [2, 3].into_iter().find(leads).unwrap_or(1);
-    let others: Vec<usize> = field.all().filter(|node| *node != leader).collect();
-    field.close_port_of(leader, 24007);
-    for node in &others {
-        let set = format!("volume set v user.mark {node}");
-        field.until(&set, SETTLE, |field| field.gluster(*node, &set).exit == 0);
+    field.all().find(leads).unwrap_or_else(|| panic!("{status}"))
+}
+
+/// First the node that has founded the store, whose daemon uses its own master directly; then another one.
+#[test]
+fn all_nodes_follow_the_pool_while_nobody_reaches_its_leader() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    for round in 1..=2 {
+        let closed = leader(&field);
+        field.close_port_of(closed, 24007);
+        for node in field.all().filter(|node| *node != closed).chain([closed]) {
+            let mark = format!("{round}-{node}");
+            let set = format!("volume set v user.mark {mark}");
+            field.until(&set, SETTLE, |field| {
+                field.gluster(node, &set).exit == 0
+                    && field
+                        .all()
+                        .all(|other| field.gluster(other, "volume info v").out.contains(&mark))
+            });
+        }
+        field.heal();
+        field.until("all is well", SETTLE, |field| field.node(2).sh("glusterd health").exit == 0);
     }
-    assert_ne!(field.gluster(leader, "volume set v user.alone 1").exit, 0, "{status}");
-    field.heal();
-    field.agree(&[1, 2, 3]).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
 }
 
 /// Mounts that get their volfiles there would miss the files on new bricks.

@@ -259,6 +259,8 @@ fn brick_stays_until(answer: &str) -> Field {
     });
     assert_eq!(field.node(1).sh("glusterd health").out.matches("changes-held").count(), 1);
     assert_eq!(field.node(2).sh("pgrep -x glusterfsd").out, brick);
+    let refused = field.gluster(3, "volume add-brick w node3:/srv/b/more force");
+    assert!(refused.exit != 0 && refused.err.contains("waits for a decision"), "{refused:?}");
     let force = if answer == "service" { "--force" } else { "" };
     let kept = field.node(1).sh(&format!("glusterd coordinator keep {answer} --yes {force}"));
     assert_eq!(kept.out, "Done.\n", "{kept:?}");

@@ -1,6 +1,7 @@
 //! A member's health: whether its reads are linearizable, and which masters are missing if they are not.
 
 use super::RaftNode;
+use super::one_way::NOT_REACHED;
 use crate::consensus::peer_protocol::LostContact;
 use crate::consensus::raft_types::{MemberStatus, Types};
 use chrono::{DateTime, Utc};
@@ -11,8 +12,11 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::watch;
 
 impl RaftNode {
-    /// Records that linearizable reads work.
+    /// Records that linearizable reads work. A member that gets no entries learns which one to wait for, and waits in vain.
     pub fn mark_healthy(&self) {
+        if self.leader_contact.is_unreached() {
+            return;
+        }
         self.health.send_if_modified(|health| {
             let was = matches!(health, Health::Degraded { .. });
             if was {
@@ -62,6 +66,9 @@ impl RaftNode {
     fn missing_quorum(&self) -> String {
         if let Some(why) = self.voting.problem() {
             return why;
+        }
+        if self.leader_contact.is_unreached() {
+            return NOT_REACHED.to_owned();
         }
         let me = self.identity.node;
         let voters: Vec<MemberStatus> =

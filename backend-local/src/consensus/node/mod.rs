@@ -10,11 +10,11 @@ mod full_disk;
 mod health;
 mod joint_configuration;
 mod membership;
+mod one_way;
 mod peer_reports;
 mod raft_messages;
 mod requests;
 mod single_voter;
-mod unreachable_leader;
 
 use crate::consensus::config::MemberConfig;
 use crate::consensus::directory::{StoreDirectory, StoreIdentity, random_id, storage_error};
@@ -58,7 +58,7 @@ pub struct RaftNode {
     voting: Arc<Voting>,
     transport: Arc<dyn PeerTransport>,
     deadlines: SessionDeadlines,
-    leader_contact: unreachable_leader::LeaderContact,
+    leader_contact: one_way::LeaderContact,
     /// No other voter exists, or is about to: whatever is committed is applied here.
     alone: AtomicBool,
     /// Held for reading by each call that changes the members.
@@ -194,7 +194,8 @@ impl RaftNode {
         self.spawn(peer_reports::keep_marker_fresh(Arc::downgrade(&self)));
         self.spawn(joint_configuration::finish_abandoned(Arc::downgrade(&self), self.leadership()));
         self.spawn(health::watch_for_quorum(Arc::downgrade(&self), self.health.subscribe()));
-        self.spawn(unreachable_leader::run(Arc::downgrade(&self), self.health.subscribe()));
+        self.spawn(one_way::watch_leader(Arc::downgrade(&self), self.health.subscribe()));
+        self.spawn(one_way::watch_silence(Arc::downgrade(&self), self.leadership()));
         let node = Arc::downgrade(&self);
         self.spawn(expiry::run(node.clone(), self.stopping.clone()));
         if is_alone {

@@ -38,10 +38,10 @@ impl RaftNode {
                     return network::serve(&self.raft, request).await;
                 }
                 let leader = Vote::from(*vote).leader_id.node_id;
+                self.leader_contact.hear(leader);
                 if self.leader_contact.refuses(leader) {
                     return PeerResponse::Failed("this member cannot reach the leader".into());
                 }
-                self.leader_contact.hear(leader);
                 let ids = prev.iter().chain(entries.iter().map(|entry| &entry.id));
                 if let Err(why) = self.check_history(ids.map(|id| LogId::from(*id))).await {
                     return PeerResponse::Failed(why);

@@ -1,14 +1,21 @@
-//! A leader that reaches its followers and that they cannot reach, as behind a firewall that is closed one way.
+//! Members that reach each other one way alone, as behind a firewall. Raft does not notice that, since its messages all go from the leader.
 //!
-//! Raft would keep it for ever, and it would commit changes of which the others' nodes hear nothing: they can renew no session
-//! and confirm no read. So a follower that finds such a leader refuses its entries for a while, and another one is elected.
+//! A leader that its followers cannot reach would commit changes of which their nodes hear nothing: they can renew no session and
+//! confirm no read. Such followers refuse its entries for a while, and another one is elected.
+//!
+//! A follower that the leader cannot reach would renew its node's session and show it old data for ever. It says that it does not
+//! serve, so that its node uses another master.
 
 use super::RaftNode;
+use super::membership::LeadershipChanges;
+use crate::consensus::raft_types::Vote;
 use coord_api::Health;
 use parking_lot::Mutex;
 use std::sync::Weak;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
+
+pub(super) const NOT_REACHED: &str = "the leader of the store does not reach this node";
 
 /// A leader is refused when it has been out of reach for so long, and has sent entries or heartbeats all the same.
 const UNREACHED_MIN: Duration = Duration::from_secs(4);
@@ -17,6 +24,8 @@ const CALL_PAUSE: Duration = Duration::from_millis(500);
 const HEARD_WITHIN: Duration = Duration::from_secs(1);
 /// Followers begin at different moments. Their refusals have to overlap for longer than an election takes.
 const REFUSAL_TIME: Duration = Duration::from_secs(15);
+/// A follower counts as not reached when it has heard nothing in so many looks, one each [`HEARD_WITHIN`].
+const SILENT_LOOKS_MIN: u32 = 5;
 
 /// What a follower knows of who sends it entries.
 #[derive(Debug, Default)]
@@ -25,11 +34,22 @@ pub struct LeaderContact {
     heard: Mutex<Option<(u64, Instant)>>,
     /// The member that is refused, and until when.
     refused: Mutex<Option<(u64, Instant)>>,
+    /// The leader answers this member, and sends it nothing.
+    unreached: watch::Sender<bool>,
 }
 
 impl LeaderContact {
     pub(super) fn hear(&self, leader: u64) {
         *self.heard.lock() = Some((leader, Instant::now()));
+        self.set_unreached(false);
+    }
+
+    pub(super) fn is_unreached(&self) -> bool {
+        *self.unreached.borrow()
+    }
+
+    fn set_unreached(&self, now: bool) {
+        self.unreached.send_if_modified(|known| std::mem::replace(known, now) != now);
     }
 
     /// Whether the member gets no vote, and its entries are not taken.
@@ -43,7 +63,7 @@ impl LeaderContact {
 }
 
 /// Looks at the leader while this member has no quorum.
-pub async fn run(node: Weak<RaftNode>, mut health: watch::Receiver<Health>) {
+pub async fn watch_leader(node: Weak<RaftNode>, mut health: watch::Receiver<Health>) {
     let mut unreached: Option<(u64, Instant)> = None;
     loop {
         if !is_degraded(&health.borrow()) {
@@ -72,11 +92,52 @@ pub async fn run(node: Weak<RaftNode>, mut health: watch::Receiver<Health>) {
     }
 }
 
+/// Finds out whether the leader reaches this member, while it follows one.
+pub async fn watch_silence(node: Weak<RaftNode>, mut changes: LeadershipChanges) {
+    let mut silent_looks = 0;
+    loop {
+        let Some(node) = node.upgrade().filter(|node| !node.is_stopping()) else { return };
+        let Some(leader) = node.leader().filter(|_| !node.leads()) else {
+            node.leader_contact.set_unreached(false);
+            drop(node);
+            silent_looks = 0;
+            changes.changed().await;
+            continue;
+        };
+        let contact = &node.leader_contact;
+        silent_looks = if contact.sending().is_some() { 0 } else { silent_looks + 1 };
+        if silent_looks >= SILENT_LOOKS_MIN
+            && !contact.is_unreached()
+            && node.says_it_leads(leader).await
+            && contact.sending().is_none()
+        {
+            tracing::warn!(
+                "{NOT_REACHED}: is there a firewall? This node uses the other masters meanwhile"
+            );
+            contact.set_unreached(true);
+            node.mark_without_quorum();
+        }
+        drop(node);
+        tokio::time::sleep(HEARD_WITHIN).await;
+    }
+}
+
 fn is_degraded(health: &Health) -> bool {
     matches!(health, Health::Degraded { .. })
 }
 
 impl RaftNode {
+    /// Says whether the leader answers this member and sends it nothing.
+    pub fn unreached(&self) -> watch::Receiver<bool> {
+        self.leader_contact.unreached.subscribe()
+    }
+
+    async fn says_it_leads(&self, leader: u64) -> bool {
+        let Some(member) = self.member(leader) else { return false };
+        let vote = self.ask_for_report(leader, &member).await.and_then(|report| report.vote);
+        vote.map(Vote::from).is_some_and(|vote| vote.committed && vote.leader_id.node_id == leader)
+    }
+
     /// The member that sends entries to this one, if it does not answer a call.
     async fn unreached_leader(&self) -> Option<u64> {
         let leader = self.leader_contact.sending()?;
