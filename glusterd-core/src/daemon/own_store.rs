@@ -102,9 +102,13 @@ impl OwnStore for StoreMembership {
             return Some(why);
         }
         Some(format!(
-            "{why}. If nodes that are missing run, 'glusterd check' looks for a firewall. If they are lost for good, see 'glusterd coordinator \
-             force-new-quorum'"
+            "{why}. If nodes that are missing run, 'glusterd check' looks for a firewall. If they are lost for good, see \
+             'glusterd coordinator force-new-quorum'"
         ))
+    }
+
+    fn is_unreached(&self) -> bool {
+        self.is_unreached()
     }
 
     fn rename(&self, node: NodeId) {

@@ -81,6 +81,7 @@ impl DaemonParts {
         let source = ReportSource {
             kept: Arc::new(move || converger.kept()),
             store: self.store.clone(),
+            own_store: self.local.own_store.clone(),
             supervisor: self.supervisor.clone(),
             sampler: self.sampler.clone(),
             health: self.health.clone(),

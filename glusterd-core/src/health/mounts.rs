@@ -34,10 +34,7 @@ impl DisconnectedMount {
         let DisconnectedMount { volume, folder, pid } = self;
         match folder.contains("gsyncd-aux-mount") {
             true => format!("Stop and start the replication sessions of {volume}"),
-            false => format!(
-                "Unmount {folder}, so that process {pid} ends, and mount it again. With backup-volfile-servers its server needs \
-                 a name that does not lead to the loopback, or this happens at each restart"
-            ),
+            false => format!("Unmount {folder}, so that process {pid} ends, and mount it again"),
         }
     }
 }

@@ -7,6 +7,7 @@ use super::follow::HealthView;
 use super::report::{NodeReport, OwnState, report};
 use super::rollback::RollbackWatch;
 use super::sampler::Sampler;
+use crate::membership::OwnStore;
 use crate::store::Store;
 use crate::store::keys::REPORTS;
 use crate::supervise::Supervisor;
@@ -30,6 +31,7 @@ pub struct ReportSource {
     #[debug(skip)]
     pub kept: ListKept,
     pub store: Arc<Store>,
+    pub own_store: Option<Arc<dyn OwnStore>>,
     pub supervisor: Arc<Supervisor>,
     pub sampler: Arc<Sampler>,
     pub health: Arc<HealthView>,
@@ -49,6 +51,7 @@ impl ReportSource {
             sessions: &self.supervisor.troubled_sessions(&view),
             kept: &(self.kept)(),
             held: held.as_deref(),
+            is_unreached: self.own_store.as_ref().is_some_and(|own| own.is_unreached()),
             set_back: &self.rollbacks.subscribe().borrow(),
             sample: &sample,
             clients: &self.clients.subscribe().borrow(),

@@ -114,6 +114,8 @@ pub enum Symptom {
     ChangesHeld {
         why: String,
     },
+    /// The node keeps the data of the built-in store, and the leader does not reach it.
+    MasterUnreached,
     /// Of a later build.
     #[serde(other)]
     Other,
@@ -130,6 +132,8 @@ pub struct OwnState<'a> {
     pub kept: &'a [(String, String)],
     /// Why the configuration cannot be changed on the node.
     pub held: Option<&'a str>,
+    /// The leader of the built-in store does not reach it.
+    pub is_unreached: bool,
     pub set_back: &'a BTreeSet<BrickKey>,
     pub sample: &'a NodeSample,
     pub clients: &'a ClientRanges,
@@ -146,6 +150,7 @@ pub fn report(own: OwnState<'_>) -> NodeReport {
         .extend(own.kept.iter().cloned().map(|(volume, why)| Symptom::VolumeKept { volume, why }));
     symptoms.extend(own.sample.disconnected_mounts.iter().cloned().map(Symptom::MountDisconnected));
     symptoms.extend(own.held.map(|why| Symptom::ChangesHeld { why: why.to_owned() }));
+    symptoms.extend(own.is_unreached.then_some(Symptom::MasterUnreached));
     let away = own.sample.thin_arbiters_away.iter().cloned();
     symptoms.extend(away.map(|(volume, address)| Symptom::ThinArbiterAway { volume, address }));
     let set_back = own.set_back.iter().filter_map(|key| named(own.view, key));
@@ -262,6 +267,7 @@ mod tests {
             dead,
             sessions: &[],
             kept: &[],
+            is_unreached: false,
             set_back: &BTreeSet::new(),
             sample: &sample,
             clients: &clients,

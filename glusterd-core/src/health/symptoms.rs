@@ -56,6 +56,7 @@ pub(super) fn of_symptom(node: &str, symptom: &Symptom) -> Option<Finding> {
             let remedy = format!("On {node}: {}", why.trim_end_matches('.'));
             finding("changes-held", Severity::Error, node, reason, remedy)
         }
+        Symptom::MasterUnreached => master_unreached(node),
         Symptom::Other => return None,
     })
 }
@@ -141,7 +142,12 @@ fn mount_disconnected(node: &str, mount: &DisconnectedMount) -> Finding {
         "The mount {folder} of {volume} on {node} is connected to no glusterd: it hears of no change, and misses \
          files on new bricks"
     );
-    let (about, remedy) = (format!("{folder} on {node}"), format!("On {node}: {}", mount.remedy()));
+    let remedy = format!(
+        "On {node}: {}. A mount with backup-volfile-servers needs a server whose name does not lead to the loopback, or this \
+         happens at each restart",
+        mount.remedy()
+    );
+    let about = format!("{folder} on {node}");
     of_volume(volume, finding("mount-disconnected", Severity::Error, &about, reason, remedy))
 }
 
@@ -172,6 +178,17 @@ fn heal_grows(node: &str, volume: &str, brick: &str) -> Finding {
          {volume} force' starts them. If all run, /var/log/glusterfs/glustershd.log on {node} says what keeps the healing"
     );
     of_volume(volume, finding("heal-grows", Severity::Error, brick, reason, remedy))
+}
+
+fn master_unreached(node: &str) -> Finding {
+    let reason = format!(
+        "The leader of the built-in store does not reach {node}, whose copy falls behind and does not count for the quorum. \
+         The node uses the other masters meanwhile"
+    );
+    let remedy = format!(
+        "Open the way from the other nodes to {node}: 'glusterd check' on them names the port that is closed"
+    );
+    finding("master-unreached", Severity::Warning, node, reason, remedy)
 }
 
 fn workdir_unusable(node: &str, why: &str) -> Finding {

@@ -111,6 +111,9 @@ pub trait OwnStore: fmt::Debug + Send + Sync + 'static {
     /// Why it cannot be used just now and what can be done, for people; `None` while it can.
     fn trouble(&self) -> Option<String>;
 
+    /// Whether this node keeps the store's data, and the leader does not reach it.
+    fn is_unreached(&self) -> bool;
+
     /// This node has another uuid, under which it comes into other stores.
     fn rename(&self, node: NodeId);
 

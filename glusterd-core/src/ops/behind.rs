@@ -40,7 +40,7 @@ impl PoolNodes {
         let names: Vec<&str> = nodes.iter().map(|node| name(node).unwrap_or("this node")).collect();
         Err(Refusal::staged(format!(
             "glusterd runs on {} {state}: its clients would not hear of this change, and miss files or write them to the wrong \
-             bricks. {advice}. Put that right first, or stop glusterd there.",
+             bricks. {advice}. Put that right first, or stop glusterd there until it is.",
             names.join(", ")
         )))
     }

@@ -76,6 +76,10 @@ impl OwnStore for HeldStore {
         Ok(())
     }
 
+    fn is_unreached(&self) -> bool {
+        false
+    }
+
     fn trouble(&self) -> Option<String> {
         None
     }

@@ -28,6 +28,9 @@ fn all_nodes_follow_the_pool_while_nobody_reaches_its_leader() {
                         .all(|other| field.gluster(other, "volume info v").out.contains(&mark))
             });
         }
+        field.until("its master is named", SETTLE, |field| {
+            field.node(2).sh("glusterd health").out.contains("master-unreached")
+        });
         field.heal();
         field.until("all is well", SETTLE, |field| field.node(2).sh("glusterd health").exit == 0);
     }

@@ -14,6 +14,13 @@ pub struct StoreProblem {
 }
 
 impl StoreMembership {
+    /// Whether this node keeps the data, and the leader does not reach it. The store can be used through the other masters.
+    pub fn is_unreached(&self) -> bool {
+        let store = self.0.store.try_lock().ok();
+        let node = store.as_ref().and_then(|store| store.as_ref()?.node());
+        node.is_some_and(|node| *node.unreached().borrow())
+    }
+
     /// Why the store cannot be used; `None` while it can.
     pub fn problem(&self) -> Option<StoreProblem> {
         let missing = |why: String| Some(StoreProblem { why, is_missing_masters: true });
