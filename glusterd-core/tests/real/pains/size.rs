@@ -43,7 +43,7 @@ fn pain_10_many_volumes_slow_nothing_down() {
         NODES.into_iter().all(|node| field.connected(node) == 2)
     });
     let bytes = received(&field, 3) - before;
-    let rss: Vec<u64> = NODES.map(|node| rss_kib(field.node(node))).to_vec();
+    let rss: Vec<u64> = NODES.map(|node| memory_kib(field.node(node), "VmRSS")).to_vec();
     println!(
         "{volumes} volumes created in {created:?}; set {set:?}; a node ready {ready:?} after its \
          start, {bytes} bytes received until connected; resident KiB {rss:?}"
@@ -53,9 +53,10 @@ fn pain_10_many_volumes_slow_nothing_down() {
     field.agree(&NODES).unwrap();
 }
 
-fn rss_kib(machine: &Sandbox) -> u64 {
-    let script = "awk '/^VmRSS/ {print $2}' /proc/$(cat /run/glusterd.pid)/status";
-    machine.sh(script).out.trim().parse().unwrap()
+/// `line`: of the daemon's status in /proc.
+fn memory_kib(machine: &Sandbox, line: &str) -> u64 {
+    let script = format!("awk '/^{line}/ {{print $2}}' /proc/$(cat /run/glusterd.pid)/status");
+    machine.sh(&script).out.trim().parse().unwrap()
 }
 
 /// `status all detail` again and again: memory is level once everything has been asked for.
@@ -80,9 +81,10 @@ fn pain_11_polling_does_not_grow_the_daemon() {
     };
     let third = Duration::from_secs(seconds / 3);
     poll(third);
-    let (warm, begun) = (rss_kib(&machine), Instant::now());
+    // The program's own text does not count: a task that runs for the first time reads more of it in.
+    let (warm, begun) = (memory_kib(&machine, "RssAnon"), Instant::now());
     let polls = poll(third) + poll(third);
-    let (end, hours) = (rss_kib(&machine), begun.elapsed().as_secs_f64() / 3600.0);
+    let (end, hours) = (memory_kib(&machine, "RssAnon"), begun.elapsed().as_secs_f64() / 3600.0);
     let grown = end.saturating_sub(warm);
     println!("{polls} polls of {volumes} volumes in {hours:.3} h: {warm} KiB to {end} KiB");
     // 1 MiB an hour, and what an allocator's next arena may take in a short run.
