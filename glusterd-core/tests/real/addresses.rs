@@ -117,5 +117,7 @@ fn an_address_that_a_member_has_just_got_becomes_another_name_of_it() {
     let add = "ip addr add 10.9.2.7/24 dev $(ip -o route get 10.9.1.2 | cut -d' ' -f5)";
     assert_eq!(field.node(2).sh(add).exit, 0);
     assert!(field.must(1, "peer probe 10.9.2.7").contains("already in peer list"));
-    assert!(field.must(1, "peer status").contains("Other names:\n10.9.2.7"));
+    // GlusterFS 11 shows the latest name first.
+    let peers = field.must(1, "peer status");
+    assert!(peers.contains("Other names:") && peers.contains("10.9.2.7"), "{peers}");
 }
