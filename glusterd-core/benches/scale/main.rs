@@ -34,7 +34,7 @@ use tokio_util::sync::CancellationToken;
 const PATIENCE: Duration = Duration::from_secs(3600);
 /// The most that the model grants: sessions end when the simulation says so.
 const TTL: Duration = Duration::from_secs(40);
-/// Longer than a node waits before it looks again after a change.
+/// Longer than a node waits before it reports. Findings of a large pool may come later, and count for the next step.
 const SILENCE: Duration = Duration::from_secs(4);
 const PROBE: u32 = 1;
 const CREATE: u32 = 4;

@@ -61,7 +61,8 @@ pub async fn look_for_members(
     loop {
         sleep(LOOK_DELAY).await;
         let view = store.view();
-        let now = misplaced_members(store, host, client, &view).await;
+        // A service that does not answer says nothing of where members run: what was found stays.
+        let Ok(now) = misplaced_members(store, host, client, &view).await else { continue };
         let lasting: Vec<_> = now.iter().filter(|it| before.contains(*it)).cloned().collect();
         let is_confirmed = lasting.len() == now.len();
         found.send_if_modified(|known| std::mem::replace(known, lasting) != *known);
@@ -79,13 +80,13 @@ async fn misplaced_members(
     host: &dyn Host,
     client: &dyn MemberClient,
     view: &View,
-) -> Vec<MisplacedMember> {
+) -> coord_api::Result<Vec<MisplacedMember>> {
     if view.others().next().is_none() {
-        return Vec::new();
+        return Ok(Vec::new());
     }
-    let daemons = registered(store.coordinator()).await.unwrap_or_default();
+    let daemons = registered(store.coordinator()).await?;
     let looks = stream::iter(daemons).map(|daemon| misplaced(host, client, view, daemon));
-    looks.buffered(LOOKS_MAX).filter_map(std::future::ready).collect().await
+    Ok(looks.buffered(LOOKS_MAX).filter_map(std::future::ready).collect().await)
 }
 
 /// Clients call a member by the names in its bricks, and each of these has to lead to it. Of a member without bricks one

@@ -11,6 +11,7 @@ use crate::store::{Freshness, Store, View};
 use crate::supervise::{BrickKey, Supervisor};
 use coord_api::{CoordinatorExt, ReadOpts, Session, SpaceKind, Txn};
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -39,9 +40,18 @@ struct CountedBrick {
     id: u64,
     /// `None`: the brick has no counter yet, or its disk is not there.
     counter: Option<u64>,
+    /// The file is there and cannot be read just now. It may hold the only sign that the brick was set back.
+    is_unreadable: bool,
 }
 
 impl CountedBrick {
+    fn new(key: BrickKey, id: u64, read: io::Result<Vec<u8>>) -> CountedBrick {
+        let is_unreadable =
+            read.as_ref().is_err_and(|error| error.kind() != io::ErrorKind::NotFound);
+        let counter = read.ok().and_then(|text| String::from_utf8_lossy(&text).trim().parse().ok());
+        CountedBrick { key, id, counter, is_unreadable }
+    }
+
     fn is_set_back(&self, noted: &Counters) -> bool {
         self.counter.zip(noted.get(&self.id)).is_some_and(|(counter, noted)| counter < *noted)
     }
@@ -49,7 +59,7 @@ impl CountedBrick {
     /// `None`: it stays, so that the brick is found again after a restart.
     fn next_counter(&self, noted: &Counters) -> Option<u64> {
         let highest = self.counter.max(noted.get(&self.id).copied()).unwrap_or(0);
-        (!self.is_set_back(noted)).then(|| highest.saturating_add(1))
+        (!self.is_set_back(noted) && !self.is_unreadable).then(|| highest.saturating_add(1))
     }
 }
 
@@ -112,9 +122,8 @@ impl RollbackWatch {
             for (_, brick) in volume.local_bricks(view.me) {
                 let name = format!("{} {} {}", volume.id.0, brick.resets, brick.path);
                 let key = BrickKey::new(&volume.name, &brick.path);
-                let text = self.host.text_of(&counter_file(&key), COUNTER_BYTES_MAX).await;
-                let (id, counter) = (xxh64(name.as_bytes(), 0), text.trim().parse().ok());
-                bricks.push(CountedBrick { key, id, counter });
+                let read = self.host.read(&counter_file(&key), COUNTER_BYTES_MAX).await;
+                bricks.push(CountedBrick::new(key, xxh64(name.as_bytes(), 0), read));
             }
         }
         bricks.truncate(BRICKS_MAX);
@@ -178,8 +187,19 @@ mod tests {
     use super::*;
     use crate::supervise::sample::name;
 
+    fn brick(read: io::Result<Vec<u8>>) -> CountedBrick {
+        CountedBrick::new(BrickKey::new(&name("v"), "/b"), 1, read)
+    }
+
+    #[test]
+    fn a_counter_that_cannot_be_read_is_not_overwritten() {
+        let unreadable = brick(Err(io::Error::other("the disk fails")));
+        assert_eq!(unreadable.next_counter(&[(1, 5)].into()), None);
+    }
+
     fn check(counter: Option<u64>, noted: Option<u64>, next: Option<u64>) {
-        let brick = CountedBrick { key: BrickKey::new(&name("v"), "/b"), id: 1, counter };
+        let text = counter.map(|counter| format!("{counter}\n").into_bytes());
+        let brick = brick(text.ok_or(io::ErrorKind::NotFound.into()));
         let noted: Counters = noted.map(|noted| (1, noted)).into_iter().collect();
         assert_eq!((brick.next_counter(&noted), brick.is_set_back(&noted)), (next, next.is_none()));
     }

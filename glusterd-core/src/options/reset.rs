@@ -122,8 +122,7 @@ fn is_only_family(volume: &Volume, key: &str) -> bool {
     key == FAMILY && volume.options.value(FAMILY) == Some("inet6")
 }
 
-/// Without the option clients see the first shard of each file alone. Stock's CLI asks before `set` switches it off, and
-/// not before `reset` does.
+/// Without the option clients see the first shard of each file alone. Stock resets it without a word.
 fn may_hide_shards(volume: &Volume, key: &str) -> bool {
     key == "features.shard" && volume.options.is_on(key) && volume.status != Status::Created
 }

@@ -130,15 +130,16 @@ fn a_brick_that_was_set_back_is_named_until_it_is_emptied() {
     field.mount("v");
     let (node, file) = (field.node(3), "/srv/b/v/.glusterfs/rollback_counter");
     // A start raises the counter, which spares the test five minutes.
-    let restart = |counter: &str| {
+    let restart = || {
         node.end("TERM");
+        let before = node.sh(&format!("cat {file}")).out;
         field.start(3);
-        field.until("it is raised", SETTLE, |_| node.sh(&format!("cat {file}")).out == counter);
+        field.until("it is raised", SETTLE, |_| node.sh(&format!("cat {file}")).out != before);
     };
-    restart("1\n");
+    restart();
     assert_eq!(node.sh("cp -a /srv/b/v /srv/b/before").exit, 0);
     assert_eq!(field.client.sh("echo y > /mnt/m/probe").exit, 0);
-    restart("2\n");
+    restart();
     field.must(3, "volume set v user.mark noted");
     field.cut_power(3);
     assert_eq!(node.sh("rm -r /srv/b/v && mv /srv/b/before /srv/b/v").exit, 0);

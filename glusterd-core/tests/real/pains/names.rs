@@ -16,7 +16,7 @@ fn pain_12_a_node_is_renamed_and_readdressed_under_io() {
         (0..2).flat_map(|set| NODES.map(|node| format!("node{node}:/srv/b/{set}"))).collect();
     field.must(1, &format!("volume create v replica 3 {}", bricks.join(" ")));
     field.must(1, "volume set v network.ping-timeout 4");
-    // Bricks would keep the locks of a self-heal daemon at the former address for 42 s.
+    // A write has once waited 42 s, which is how long bricks keep a silent client at the former address, and its locks.
     field.must(1, "volume set v server.tcp-user-timeout 4 server.keepalive-time 2");
     field.must(1, "volume start v");
     field.agree(&NODES).unwrap();
