@@ -51,10 +51,6 @@ fn open(
         let opts = OpenOpts { connect_timeout, ..OpenOpts::default() };
         if url == "local:" {
             let place = settings.workdir.join("coordination/local");
-            if identity.is_new {
-                let unknown = coord_api::Error::none(coord_api::ErrorKind::Internal);
-                daemon::set_aside(&place).await.map_err(|error| unknown.because(error))?;
-            }
             let local = backend_local::LocalConfig {
                 name: identity.node.to_string(),
                 listen: Some(daemon::store_listens(&settings)),
@@ -64,7 +60,7 @@ fn open(
                 tls,
                 ..backend_local::LocalConfig::new(place)
             };
-            let own = backend_local::StoreMembership::open(local, PATIENCE_OWN).await?;
+            let own = daemon::open_own_store(&settings, identity, local, PATIENCE_OWN).await?;
             let coordinator = own.handle();
             return Ok(Opened { coordinator, own_store: Some(Arc::new(own)) });
         }

@@ -21,6 +21,7 @@ mod hosts;
 mod info;
 mod last_copy;
 mod masters;
+mod missing_mounts;
 mod motion;
 #[cfg(test)]
 mod motion_tests;

@@ -5,6 +5,7 @@
 
 use super::common::{self, CommandArgs, shown_host};
 use super::hosts::find_bricks;
+use super::missing_mounts::refuse_missing_mounts;
 use super::motion::{new_task, refuse_unfit_clients};
 use crate::model::{DefragStatus, NodeId, Refusal, Task, TaskKind, Volume};
 use crate::ops::{
@@ -159,6 +160,10 @@ impl Operation for Defrag {
                 self.check_start(volume)?;
                 // Files that move to bricks which a client does not know are lost from its sight.
                 let _late_at_worst = cx.ask_here(AwaitClients).await;
+                if command != START_FORCE {
+                    refuse_missing_mounts(cx, volume, " 'start force' goes on without them.")
+                        .await?;
+                }
                 let task = Some(new_task(cx, kind, command, vec![]));
                 Some(Volume { task, ..Volume::clone(volume) })
             }

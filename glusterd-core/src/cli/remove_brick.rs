@@ -7,6 +7,7 @@ use super::common::{
 };
 use super::hosts::find_bricks;
 use super::last_copy::refuse_last_copies;
+use super::missing_mounts::refuse_missing_mounts;
 use super::motion::{new_task, refuse_unfit_clients};
 use super::remove_layout::{Leaving, layout_after, leaving};
 use super::replication::refuse_while_replicating;
@@ -251,7 +252,9 @@ impl Operation for RemoveBrick {
                 self.check_start(volume, &leaving)?;
                 refuse_unfit_clients(cx, volume, "remove-brick").await?;
                 self.check_bricks(cx, volume, &leaving).await?;
-                self.start(cx, volume, &leaving)
+                let after = self.start(cx, volume, &leaving);
+                refuse_missing_mounts(cx, &after, "").await?;
+                after
             }
             RemovalAction::Commit => {
                 refuse_while_replicating(volume)?;

@@ -181,7 +181,8 @@ fn outlook(found: &ForcedStore) -> String {
     });
     text.push_str(
         "\nA member that returns later gives up what it has and comes over to this one; its data \
-         are kept in coordination/local/before, and it asks about volumes whose bricks, options or status it has changed meanwhile. Use this only if the missing masters are lost for \
+         are kept in coordination/local/before, and it asks about volumes whose bricks, options or status it has changed meanwhile. \
+         Options of the pool, limits of quota and snapshots that it has changed meanwhile are dropped. Use this only if the missing masters are lost for \
          good; otherwise start them.",
     );
     text

@@ -44,7 +44,7 @@ mod volfile;
 
 pub use address::{address, has_own_port, store_address, store_listens};
 pub use backends::{OpenUrl, backend_of, backends, run_own_part};
-pub use own_store::set_aside;
+pub use own_store::open_own_store;
 pub use parts::{DaemonParts, Dependencies};
 pub use volfile::volfile;
 

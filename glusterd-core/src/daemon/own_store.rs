@@ -1,11 +1,13 @@
 //! The built-in store as the other modules see it.
 
-use crate::membership::OwnStore;
+use super::machine::machine;
+use crate::boot::Settings;
+use crate::membership::{Identity, OwnStore, note_store_owner, store_owner};
 use crate::model::{NodeId, Peer};
 use async_trait::async_trait;
-use backend_local::{StoreMembership, StoreProblem};
-use coord_api::{CarriedRecords, Result};
-use std::collections::BTreeMap;
+use backend_local::{Invitation, LocalConfig, StoreMembership, StoreProblem, is_known_to_others};
+use coord_api::{CarriedRecords, Error, ErrorKind, Result};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -15,12 +17,43 @@ use std::time::Duration;
 const LOCK_TRIES: usize = 100;
 const LOCK_PAUSE: Duration = Duration::from_millis(20);
 
-/// Moves away the store of a directory whose node is a new one: the machine was copied, or its uuid
-/// given up. The last one is kept beside it, as `former`.
+/// Opens this node's store. One that is another node's is moved away first: the machine or its files were copied, or its uuid was
+/// given up. `patience`: for the other masters.
+///
+/// # Errors
+/// It cannot be moved away; those of [`StoreMembership::open`].
+pub async fn open_own_store(
+    settings: &Settings,
+    identity: Identity,
+    config: LocalConfig,
+    patience: Duration,
+) -> Result<StoreMembership> {
+    let host = machine(settings);
+    let mut is_foreign = identity.is_new;
+    if let Some(owner) = store_owner(&host).await.filter(|it| !is_foreign && *it != identity.node) {
+        is_foreign = is_known_to_others(&config).await.unwrap_or(true);
+        if is_foreign {
+            tracing::warn!(
+                "coordination/local holds the key and the store of the node {owner}, and this node is {}: it is moved to \
+                 coordination/former. 'gluster peer probe' on a member gives this node a key of its own",
+                identity.node
+            );
+        }
+    }
+    if is_foreign {
+        let moved = set_aside(&config.dir).await;
+        moved.map_err(|error| Error::none(ErrorKind::Internal).because(error))?;
+    }
+    let own = StoreMembership::open(config, patience).await?;
+    note_store_owner(&host, identity.node).await;
+    Ok(own)
+}
+
+/// The last store that was moved away is kept beside the directory, as `former`.
 ///
 /// # Errors
 /// As the system says. A store that another daemon has open stays, which is no error here.
-pub async fn set_aside(store: &Path) -> io::Result<()> {
+async fn set_aside(store: &Path) -> io::Result<()> {
     let lock = match File::open(store.join("lock")) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         opened => opened?,
@@ -47,6 +80,14 @@ impl OwnStore for StoreMembership {
 
     async fn invite(&self, host: &str, node: NodeId, request: &str) -> Result<String> {
         self.invite(host, &node.to_string(), request).await
+    }
+
+    fn authorities(&self) -> BTreeSet<String> {
+        self.authorities()
+    }
+
+    fn authorities_in(&self, invitation: &str) -> Result<BTreeSet<String>> {
+        Ok(Invitation::parse(invitation)?.authorities())
     }
 
     async fn knows_key_of(&self, node: NodeId) -> Result<bool> {

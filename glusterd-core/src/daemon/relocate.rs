@@ -291,7 +291,12 @@ impl Relocation {
                 return Ok(());
             }
             if Instant::now() >= end {
-                let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
+                let names = service.read(pool).await.map(|it| it.nodes()).unwrap_or_default();
+                let name = |node: &NodeId| names.get(node)?.first().cloned();
+                let nodes: Vec<String> = nodes
+                    .iter()
+                    .map(|node| name(node).unwrap_or_else(|| node.to_string()))
+                    .collect();
                 bail!("{}: daemons of the pool are running: {}", service.url, nodes.join(", "));
             }
             sleep(Duration::from_millis(500)).await;

@@ -7,7 +7,7 @@ use crate::model::{Brick, Volume};
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
 use crate::store::Store;
-use crate::supervise::{BrickKey, Running, Supervisor};
+use crate::supervise::{BrickKey, Supervisor};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -31,6 +31,9 @@ pub struct ClientRange {
     pub least: u32,
     pub most: u32,
 }
+
+/// For the path of each brick of one node that answers, the addresses of the machines that have mounts there.
+pub type MountsByBrick = BTreeMap<String, BTreeSet<String>>;
 
 pub type ClientRanges = BTreeMap<BrickKey, ClientRange>;
 
@@ -63,9 +66,10 @@ impl ClientCounter {
                     let running = self.supervisor.brick(&volume.name, &brick.path);
                     let Some(running) = running else { continue };
                     let key = (BrickKey::new(&volume.name, &brick.path), running.pid);
-                    let Some(count) = self.ask(volume, brick, running).await else { continue };
+                    let machines = mounting_machines(&self.supervisor, volume, brick).await;
+                    let Some(machines) = machines else { continue };
                     let mut counts = seen.remove(&key).unwrap_or_default();
-                    counts.push_back(count);
+                    counts.push_back(u32::try_from(machines.len()).unwrap_or(u32::MAX));
                     counts.drain(..counts.len().saturating_sub(ROUNDS));
                     now.insert(key, counts);
                 }
@@ -83,21 +87,28 @@ impl ClientCounter {
             });
         }
     }
+}
 
-    async fn ask(&self, volume: &Volume, brick: &Brick, running: Running) -> Option<u32> {
-        let mut input = Dict::new();
-        input.set_int("cmd", CLIENTS);
-        input.set_str("volname", volume.name.as_str());
-        input.set_str("vol-id", volume.id.to_string());
-        input.set_str("brick-name", &brick.path);
-        let call = self.supervisor.call(Some(running), &brick.path, BrickProc::STATUS, "", input);
-        let answer = timeout(ANSWER_TIMEOUT, call).await.ok()?.ok()?;
-        (answer.op_ret == 0).then(|| machines(&answer.output))
-    }
+/// The addresses of the machines that have mounts at a brick of this node. `None`: it does not run, or does not answer in two seconds.
+pub async fn mounting_machines(
+    supervisor: &Supervisor,
+    volume: &Volume,
+    brick: &Brick,
+) -> Option<BTreeSet<String>> {
+    let running = supervisor.brick(&volume.name, &brick.path)?;
+    let mut input = Dict::new();
+    input.set_int("cmd", CLIENTS);
+    input.set_str("volname", volume.name.as_str());
+    input.set_str("vol-id", volume.id.to_string());
+    input.set_str("brick-name", &brick.path);
+    let call = supervisor.call(Some(running), &brick.path, BrickProc::STATUS, "", input);
+    let answer = timeout(ANSWER_TIMEOUT, call).await.ok()?.ok()?;
+    // A brick without any client answers with an error (seen on 10.3).
+    Some(machines(&answer.output))
 }
 
 /// Not connections: a mount has two to some bricks while it has bricks from before a change and from after it.
-fn machines(answer: &Dict) -> u32 {
+fn machines(answer: &Dict) -> BTreeSet<String> {
     let count: u32 = answer.int("clientcount").unwrap_or(0);
     let client = |i: u32| {
         let name = answer.str(&format!("client{i}.name"))?;
@@ -106,9 +117,9 @@ fn machines(answer: &Dict) -> u32 {
     let mounts = (0..count)
         .map_while(client)
         .filter(|(name, _)| MOUNTS.iter().any(|kind| name.starts_with(kind)));
-    let machines: BTreeSet<&str> =
-        mounts.map(|(_, at)| at.rsplit_once(':').map_or(at, |(machine, _)| machine)).collect();
-    u32::try_from(machines.len()).unwrap_or(u32::MAX)
+    mounts
+        .map(|(_, at)| at.rsplit_once(':').map_or(at, |(machine, _)| machine).to_owned())
+        .collect()
 }
 
 fn range(counts: &VecDeque<u32>) -> Option<ClientRange> {
@@ -137,10 +148,10 @@ mod tests {
             answer.set_str(format!("client{i}.name"), name);
             answer.set_str(format!("client{i}.hostname"), at);
         }
-        assert_eq!(machines(&answer), 2);
+        assert_eq!(machines(&answer).len(), 2);
         // A count alone makes nobody look for millions of names.
         answer.set_int("clientcount", u32::MAX);
-        assert_eq!(machines(&answer), 2);
+        assert_eq!(machines(&answer).len(), 2);
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! counter on each brick that has copies, and then notes it in the coordination service. A brick whose counter is lower
 //! than the noted one was set back. See docs/decisions/0132.
 
-use crate::host::Host;
+use crate::host::{Command, Host};
 use crate::model::Kind;
 use crate::store::keys::{HEALTH, rollback_counters};
 use crate::store::{Freshness, Store, View};
@@ -15,6 +15,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 use xxhash_rust::xxh64::xxh64;
 
@@ -29,6 +30,11 @@ const COMPARE_INTERVAL: Duration = Duration::from_secs(15);
 const SESSION_DELAY: Duration = Duration::from_secs(2);
 /// A record of the coordination service has room for so many counters.
 const BRICKS_MAX: usize = 5000;
+/// A disk that takes longer is left out until it has answered.
+const DISK_TIMEOUT: Duration = Duration::from_secs(10);
+/// Writes `$1` over the start of the file `$0`, and flushes it. A counter never gets shorter, and one sector is written as a whole.
+const WRITE_COUNTER: &str =
+    "exec dd of=\"$0\" conv=notrunc,fsync oflag=nofollow status=none <<END\n$1\nEND";
 
 /// By [`CountedBrick::id`].
 type Counters = BTreeMap<u64, u64>;
@@ -48,7 +54,8 @@ impl CountedBrick {
     fn new(key: BrickKey, id: u64, read: io::Result<Vec<u8>>) -> CountedBrick {
         let is_unreadable =
             read.as_ref().is_err_and(|error| error.kind() != io::ErrorKind::NotFound);
-        let counter = read.ok().and_then(|text| String::from_utf8_lossy(&text).trim().parse().ok());
+        let number = |text: Vec<u8>| String::from_utf8_lossy(&text).lines().next()?.parse().ok();
+        let counter = read.ok().and_then(number);
         CountedBrick { key, id, counter, is_unreadable }
     }
 
@@ -60,6 +67,30 @@ impl CountedBrick {
     fn next_counter(&self, noted: &Counters) -> Option<u64> {
         let highest = self.counter.max(noted.get(&self.id).copied()).unwrap_or(0);
         (!self.is_set_back(noted) && !self.is_unreadable).then(|| highest.saturating_add(1))
+    }
+}
+
+/// Reads and writes that a disk has not answered, by [`CountedBrick::id`]: one at most for each brick.
+#[derive(Default)]
+struct PendingIo(BTreeMap<u64, JoinHandle<io::Result<Vec<u8>>>>);
+
+impl PendingIo {
+    /// # Errors
+    /// `TimedOut` if the brick's disk has yet to answer this call or an earlier one; otherwise those of `call`.
+    async fn run(
+        &mut self,
+        brick: u64,
+        call: impl Future<Output = io::Result<Vec<u8>>> + Send + 'static,
+    ) -> io::Result<Vec<u8>> {
+        self.0.retain(|_, earlier| !earlier.is_finished());
+        if !self.0.contains_key(&brick) {
+            let mut call = tokio::spawn(call);
+            if let Ok(ended) = timeout(DISK_TIMEOUT, &mut call).await {
+                return ended?;
+            }
+            self.0.insert(brick, call);
+        }
+        Err(io::ErrorKind::TimedOut.into())
     }
 }
 
@@ -92,6 +123,7 @@ impl RollbackWatch {
         mut announced: watch::Receiver<Option<Arc<dyn Session>>>,
     ) {
         let (mut noted, mut due) = (Counters::new(), Instant::now());
+        let mut pending = PendingIo::default();
         loop {
             match timeout(COMPARE_INTERVAL, announced.changed()).await {
                 Ok(Err(_)) => return,
@@ -102,11 +134,11 @@ impl RollbackWatch {
                 Err(_) => {}
             }
             let view = self.store.view();
-            let bricks = self.bricks(&view).await;
+            let bricks = self.bricks(&view, &mut pending).await;
             // A copy of a member has no session, and must not raise the member's counters.
             let is_member = announced.borrow().is_some() && view.freshness == Freshness::Current;
             if is_member && !bricks.is_empty() && Instant::now() >= due {
-                match self.raise(&view, &bricks, &mut noted).await {
+                match self.raise(&view, &bricks, &mut noted, &mut pending).await {
                     Ok(()) => due = Instant::now() + RAISE_INTERVAL,
                     Err(error) => tracing::debug!(%error, "the bricks' counters are not noted yet"),
                 }
@@ -116,14 +148,16 @@ impl RollbackWatch {
         }
     }
 
-    async fn bricks(&self, view: &View) -> Vec<CountedBrick> {
+    async fn bricks(&self, view: &View, pending: &mut PendingIo) -> Vec<CountedBrick> {
         let mut bricks = Vec::new();
         for volume in view.volumes.values().filter(|it| it.layout.kind != Kind::Distribute) {
             for (_, brick) in volume.local_bricks(view.me) {
                 let name = format!("{} {} {}", volume.id.0, brick.resets, brick.path);
                 let key = BrickKey::new(&volume.name, &brick.path);
-                let read = self.host.read(&counter_file(&key), COUNTER_BYTES_MAX).await;
-                bricks.push(CountedBrick::new(key, xxh64(name.as_bytes(), 0), read));
+                let (id, host, file) =
+                    (xxh64(name.as_bytes(), 0), self.host.clone(), counter_file(&key));
+                let read = async move { host.read(&file, COUNTER_BYTES_MAX).await };
+                bricks.push(CountedBrick::new(key, id, pending.run(id, read).await));
             }
         }
         bricks.truncate(BRICKS_MAX);
@@ -149,6 +183,7 @@ impl RollbackWatch {
         view: &View,
         bricks: &[CountedBrick],
         noted: &mut Counters,
+        pending: &mut PendingIo,
     ) -> coord_api::Result<()> {
         let (coordinator, key) = (self.store.coordinator(), rollback_counters(view.me));
         coordinator.ensure_space(&HEALTH, SpaceKind::Persistent).await?;
@@ -157,7 +192,8 @@ impl RollbackWatch {
         self.tell(bricks, noted);
         let mut next = Counters::new();
         for brick in bricks {
-            let counter = self.raise_one(brick, noted).await.or(noted.get(&brick.id).copied());
+            let counter =
+                self.raise_one(brick, noted, pending).await.or(noted.get(&brick.id).copied());
             next.extend(counter.map(|counter| (brick.id, counter)));
         }
         if next != *noted {
@@ -169,12 +205,27 @@ impl RollbackWatch {
     }
 
     /// Only a brick that runs is known to lie on its disk. The other copies blame one that does not for what it misses.
-    async fn raise_one(&self, brick: &CountedBrick, noted: &Counters) -> Option<u64> {
+    async fn raise_one(
+        &self,
+        brick: &CountedBrick,
+        noted: &Counters,
+        pending: &mut PendingIo,
+    ) -> Option<u64> {
         self.supervisor.brick(&brick.key.volume, &brick.key.path)?;
         let (next, file) = (brick.next_counter(noted)?, counter_file(&brick.key));
-        let written = self.host.write_synced(&file, format!("{next}\n").as_bytes()).await;
+        let written =
+            pending.run(brick.id, write_counter(self.host.clone(), file.clone(), next)).await;
         written.inspect_err(|error| tracing::debug!(%error, file, "it is not raised")).ok()?;
         Some(next)
+    }
+}
+
+/// Another process writes it: a thread that waits for a frozen file system would keep the daemon from ending.
+async fn write_counter(host: Arc<dyn Host>, file: String, counter: u64) -> io::Result<Vec<u8>> {
+    let write = Command::new("/bin/sh").args(["-c", WRITE_COUNTER, &file, &counter.to_string()]);
+    match host.run(&write, RAISE_INTERVAL).await? {
+        exit if exit.is_success() => Ok(Vec::new()),
+        exit => Err(io::Error::other(format!("dd has ended with {exit:?}"))),
     }
 }
 
@@ -195,6 +246,15 @@ mod tests {
     fn a_counter_that_cannot_be_read_is_not_overwritten() {
         let unreadable = brick(Err(io::Error::other("the disk fails")));
         assert_eq!(unreadable.next_counter(&[(1, 5)].into()), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_disk_that_hangs_holds_up_no_other_and_is_asked_once() {
+        let (mut pending, begun) = (PendingIo::default(), Instant::now());
+        assert!(pending.run(1, std::future::pending()).await.is_err());
+        assert!(pending.run(1, async { Ok(vec![]) }).await.is_err());
+        assert_eq!(pending.run(2, async { Ok(vec![7]) }).await.unwrap(), [7]);
+        assert_eq!(begun.elapsed(), DISK_TIMEOUT);
     }
 
     fn check(counter: Option<u64>, noted: Option<u64>, next: Option<u64>) {

@@ -166,7 +166,8 @@ fn mount_lacks(volume: &str, brick: &str, machines: u32) -> Finding {
     );
     let remedy = format!(
         "'gluster volume status {volume} clients' names who is connected to which brick; those that are \
-         missing at {brick} have to reach its host and port, then they connect by themselves"
+         missing at {brick} have to reach its host and port, then they connect by themselves. If they do \
+         reach it, they have not heard of the brick, since their server of volfiles is away or cut off: mount anew there"
     );
     of_volume(volume, finding("client-lacks-brick", Severity::Warning, brick, reason, remedy))
 }

@@ -76,6 +76,12 @@ impl HookRun {
     }
 }
 
+/// Whether this machine has scripts for that phase of the event.
+pub async fn has_scripts(host: &dyn Host, event: &str, phase: Phase) -> bool {
+    let names = host.list(&host.dirs().hooks(event, phase.text())).await;
+    names.unwrap_or_default().iter().any(|name| is_script(name))
+}
+
 /// Whether a file of the folder is run: `S…`, but nothing a package manager left.
 fn is_script(name: &str) -> bool {
     name.starts_with('S') && !name.ends_with(".rpmsave") && !name.ends_with(".rpmnew")

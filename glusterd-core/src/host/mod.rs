@@ -44,7 +44,9 @@ pub use former_files::FILES_ARE_CURRENT;
 pub use fs::BrickFs;
 pub use fs_detail::FsDetail;
 pub use heal_index::FragmentVersions;
-pub use hooks::{EVENTS as HOOK_EVENTS, GSYNC_CREATE, HookQueue, HookRun, NODE_ARGUMENT, Phase};
+pub use hooks::{
+    EVENTS as HOOK_EVENTS, GSYNC_CREATE, HookQueue, HookRun, NODE_ARGUMENT, Phase, has_scripts,
+};
 pub use mount_broker::MountBroker;
 pub use port_reservation::{foreign_listeners, listen_tcp, reserve_port};
 pub use process::{Command, Exit, Process, ProcessRef, Signal};

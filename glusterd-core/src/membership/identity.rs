@@ -12,6 +12,7 @@
 //! Facts: glusterd-store.c:2057-2200, glusterd.c:141-200 (v10.3): a bare `UUID=` is no error.
 
 use super::recovery::{self, value};
+use super::store_owner::store_owner;
 use crate::host::{Host, installed_release};
 use crate::model::{NodeId, OP_VERSION_MAX, OP_VERSION_MIN};
 use crate::store::{GenerationId, Pool, PoolMembership};
@@ -88,7 +89,7 @@ pub async fn load_or_create(host: &dyn Host) -> Result<Identity, IdentityError> 
         );
     }
     if (in_use || is_damaged)
-        && let Some(node) = recovery::find(host, noted_node).await
+        && let Some(node) = recovery::find(host, noted_node.or(store_owner(host).await)).await
     {
         let pool = pool.unwrap_or_else(fresh_pool);
         let identity = Identity { node, pool, op_version: None, generation, is_new: false };

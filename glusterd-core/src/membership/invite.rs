@@ -5,13 +5,14 @@ use super::apart::{self, ApartConfiguration};
 use super::own_store::OwnStore;
 use crate::model::{NodeId, daemon_port};
 use crate::rpc::join::{
-    AskReq, JoinProc, JoinReq, JoinRsp, LookReq, LookRsp, NEEDS_ADMINISTRATOR, RequestRsp,
+    AskReq, JoinProc, JoinReq, JoinRsp, LookReq, LookRsp, NEEDS_ADMINISTRATOR, RequestRsp, TextRsp,
     VolumesRsp,
 };
 use crate::rpc::{CallError, Client, ProgramId, Xdr};
 use bytes::Bytes;
 use coord_api::{Error, ErrorKind, Result, connect_from_root_port};
 use gluster_tls::Tls;
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -171,6 +172,12 @@ impl RemoteDaemon {
         }
         let found = apart::read(&answer.configuration);
         found.map_err(|error| Error::none(ErrorKind::Corrupt).because(error))
+    }
+
+    /// The authorities of the store in which it has this node as a member. None if it has no such store, or does not say.
+    pub async fn authorities(&self, me: NodeId) -> BTreeSet<String> {
+        let answer = read::<TextRsp>(self.call(JoinProc::AUTHORITIES, me, LOOK).await);
+        answer.ok().and_then(|it| serde_json::from_str(&it.text).ok()).unwrap_or_default()
     }
 
     async fn invite(

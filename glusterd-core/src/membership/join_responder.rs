@@ -21,11 +21,19 @@ use tokio::time::timeout;
 /// A daemon that has just started may need that long to know its own pool.
 const READY: Duration = Duration::from_secs(5);
 
+/// Of a name in the DNS.
+const HOST_BYTES_MAX: usize = 255;
+
 pub(super) const NOT_BUILT_IN: &str = "the coordination service is not the built-in store";
 const NO_SUCH_PEER: &str = "it knows no such member at this address";
 /// An address stands for a member only if root speaks there.
 const NOT_FROM_ROOT: &str = "it was asked from a port that any user can take, as former builds of glusterd do: \
                              install its build of glusterd here as well, or run the command there";
+
+/// Whether it can be written down as the name or address at which others reach this node.
+fn is_host_name(text: &str) -> bool {
+    (1..=HOST_BYTES_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
+}
 
 /// Answers for this node.
 #[derive(Debug)]
@@ -259,6 +267,16 @@ impl JoinResponder {
         if versioned.view.freshness != Freshness::Current || !is_free(&versioned.view) {
             self.tell_of_stranger(from);
             return Err("it is not alone and empty".to_owned());
+        }
+        if !is_host_name(&asked.host) {
+            return Err("the name under which it is invited is no name of a host".to_owned());
+        }
+        if !self.is_ready()
+            && let Err(why) = self.refuse_contradicted(&**own, &asked.invitation).await
+        {
+            tracing::warn!(?from, "an invitation is refused: {why}");
+            self.tell_of_stranger(from);
+            return Err(why);
         }
         let place = *self.store.membership().borrow();
         tracing::info!(from = asked.node, "invited into a pool's store");

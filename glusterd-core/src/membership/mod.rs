@@ -23,8 +23,10 @@ mod reachability;
 mod recovery;
 mod registry;
 mod rejoin;
+mod second_opinion;
 mod service_admin;
 mod stock_changes;
+mod store_owner;
 mod visit;
 mod vote;
 
@@ -53,3 +55,4 @@ pub use service_admin::{
     PoolMember, ServerStatus, ServiceAdmin, ServiceStatus, StoredPool, pools_in,
 };
 pub use stock_changes::{confirm_stock_members, hold_for_stock_changes};
+pub use store_owner::{note_store_owner, store_owner};

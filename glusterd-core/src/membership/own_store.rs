@@ -9,7 +9,7 @@ use crate::store::records;
 use crate::store::{PoolMembership, View, keys};
 use async_trait::async_trait;
 use coord_api::{CarriedRecords, Result};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// What a node that is alone carries into another store: where it belongs, and the settings of its pool.
@@ -42,6 +42,15 @@ pub trait OwnStore: fmt::Debug + Send + Sync + 'static {
     /// # Errors
     /// The store cannot be changed, or this node cannot listen.
     async fn invite(&self, host: &str, node: NodeId, request: &str) -> Result<String>;
+
+    /// The certificates of the authorities that this node trusts, as texts; none if it has always been alone.
+    fn authorities(&self) -> BTreeSet<String>;
+
+    /// The same, of a node that follows the invitation.
+    ///
+    /// # Errors
+    /// It is no invitation.
+    fn authorities_in(&self, invitation: &str) -> Result<BTreeSet<String>>;
 
     /// Whether the node has come into the store before, and has proven a key.
     ///

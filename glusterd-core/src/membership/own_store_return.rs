@@ -8,6 +8,7 @@ use crate::store::{Freshness, Pool, PoolMembership, Store, VersionedView};
 use coord_api::Txn;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use uuid::Uuid;
 
 /// Between invitation and being taken in there are a few round trips.
@@ -62,7 +63,7 @@ pub async fn return_to_own_store(
             Look::Alone => None,
         };
         let Some(pause) = pause else {
-            if views.changed().await.is_err() {
+            if !await_news(&mut views, &versioned).await {
                 return;
             }
             continue;
@@ -87,6 +88,16 @@ pub async fn return_to_own_store(
             }
         }
         was = place.pool;
+    }
+}
+
+/// Waits for another view than `seen`; `false`: the store is closed. A node that follows an invitation has joined a moment after it
+/// has left its store, which no view tells if the masters do not answer. So that state is looked at again.
+async fn await_news(views: &mut watch::Receiver<VersionedView>, seen: &VersionedView) -> bool {
+    let is_between = seen.view.freshness != Freshness::Current && is_free(&seen.view);
+    tokio::select! {
+        changed = views.changed() => changed.is_ok(),
+        () = tokio::time::sleep(RETRY), if is_between => true,
     }
 }
 

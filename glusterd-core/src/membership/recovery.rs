@@ -29,7 +29,7 @@ pub async fn is_in_use(host: &dyn Host) -> bool {
 /// `noted`: what the note says.
 pub async fn find(host: &dyn Host, noted: Option<NodeId>) -> Option<NodeId> {
     let (found, by) = match noted {
-        Some(node) => (Some(node), "coordination/pool.info"),
+        Some(node) => (Some(node), "the notes below coordination"),
         None => match sole(of_processes(host).await) {
             Some(node) => (Some(node), "its running bricks"),
             None => (sole(of_bricks(host).await), "the records of its bricks"),

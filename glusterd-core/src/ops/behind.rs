@@ -24,9 +24,13 @@ impl PoolNodes {
         view: &View,
         until: Instant,
     ) -> Result<(), Refusal> {
-        let until = until.min(Instant::now() + ANSWER_TIMEOUT);
-        let (held, cut_off) =
-            tokio::join!(self.held(view, until), self.without_session(view, until));
+        let absent = view.others().map(|peer| peer.id).filter(|node| !view.alive.contains(node));
+        let ((held, silent), mut cut_off) = tokio::join!(
+            self.held_and_silent(view, until),
+            self.without_session(absent.collect(), until)
+        );
+        // A member keeps its session for some seconds after it has lost the coordination service.
+        cut_off.extend(self.without_session(silent, until).await);
         let (nodes, state, advice) = match (held.is_empty(), cut_off.is_empty()) {
             (true, true) => return Ok(()),
             (false, _) => (held, "and waits for a decision", "'glusterd health' says which"),
@@ -45,23 +49,29 @@ impl PoolNodes {
         )))
     }
 
-    /// Members with a session that go by another state than the coordination service has.
-    async fn held(&self, view: &View, until: Instant) -> Vec<NodeId> {
+    /// Of the members with a session: those that go by another state than the coordination service has, and those that do not
+    /// answer through it.
+    async fn held_and_silent(&self, view: &View, until: Instant) -> (Vec<NodeId>, Vec<NodeId>) {
         let requests: Vec<_> =
             view.alive.iter().map(|node| (*node, NodeRequest::GetMachine)).collect();
-        let responses = view.alive.iter().zip(self.send(&requests, until).await);
-        let held =
-            responses.filter(|(_, it)| matches!(it, NodeResponse::Machine(facts) if facts.is_held));
-        held.map(|(node, _)| *node).collect()
+        let responses = self.send(&requests, until.min(Instant::now() + ANSWER_TIMEOUT)).await;
+        let (mut held, mut silent) = (Vec::new(), Vec::new());
+        for (node, response) in view.alive.iter().zip(responses) {
+            match response {
+                NodeResponse::Machine(facts) if facts.is_held => held.push(*node),
+                NodeResponse::Silent(_) if *node != view.me => silent.push(*node),
+                _ => {}
+            }
+        }
+        (held, silent)
     }
 
-    /// Members whose daemons answer and have no session. One that has just started is waited for.
-    async fn without_session(&self, view: &View, until: Instant) -> Vec<NodeId> {
-        let absent = view.others().filter(|peer| !view.alive.contains(&peer.id));
-        let looks = absent.map(async |peer| {
-            let response = self.ask_directly(peer.id, &NodeRequest::GetMachine, until).await;
-            matches!(response, NodeResponse::Machine(_)).then_some(peer.id)
-        });
+    /// Those of `nodes` whose daemons answer and have no session. One that has just started is waited for.
+    async fn without_session(&self, nodes: Vec<NodeId>, until: Instant) -> Vec<NodeId> {
+        let until = until.min(Instant::now() + ANSWER_TIMEOUT);
+        let looks = nodes
+            .into_iter()
+            .map(async |node| self.local.facts_of(node, until).await.map(|_| node));
         let mut running: Vec<NodeId> = join_all(looks).await.into_iter().flatten().collect();
         let mut views = self.local.store.subscribe();
         let are_all_back = views.wait_for(|now| {

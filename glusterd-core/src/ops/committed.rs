@@ -15,6 +15,8 @@ pub(super) struct CommittedChange<'a> {
     pub concerned: Concerned,
     pub first: &'a [(NodeId, NodeRequest)],
     pub hooks: Option<&'a CommandHooks>,
+    /// Whether the other nodes have run the `pre` scripts.
+    pub are_pre_hooks_done: bool,
 }
 
 /// A node that could not bring itself in line.

@@ -60,6 +60,26 @@ impl LocalNode {
         let response = self.respond_within(&request, until).await;
         Ok(serde_json::to_string(&response).expect("text, numbers and lists"))
     }
+
+    pub(super) async fn ask_directly(
+        &self,
+        node: NodeId,
+        request: &NodeRequest,
+        until: Instant,
+    ) -> NodeResponse {
+        let view = self.store.view();
+        let Some(peer) = view.peers.get(&node) else { return silent(node, GONE) };
+        let text = serde_json::to_string(request).expect("text, numbers and lists");
+        let patience = bounded(request, until).saturating_duration_since(Instant::now());
+        let failed = |why: &str| silent(node, &format!("{UNASKED}: {why}"));
+        match self.member_client.ask(view.me, peer, text, patience).await {
+            Ok(text) => {
+                serde_json::from_str(&text).unwrap_or_else(|_| failed("its answer cannot be read"))
+            }
+            Err(Unanswered::Away) => silent(node, GONE),
+            Err(Unanswered::Failed(why)) => failed(&why),
+        }
+    }
 }
 
 /// Asks other nodes without the coordination service. That keeps former revisions of all messages, so whoever can
@@ -73,7 +93,7 @@ impl NodeRequests for DirectNodes<'_> {
         let ask = requests.iter().map(|(node, request)| async move {
             match *node == nodes.local.me() {
                 true => nodes.local.respond_within(request, until).await,
-                false => nodes.ask_directly(*node, request, until).await,
+                false => nodes.local.ask_directly(*node, request, until).await,
             }
         });
         join_all(ask).await
@@ -99,30 +119,10 @@ impl PoolNodes {
         let again = asks.iter().zip(&mut responses);
         let again = again.filter(|((_, ask), response)| ask.only_looks() && is_open(response));
         let again = again.map(async |((node, ask), response)| {
-            *response = self.ask_directly(*node, ask, until).await;
+            *response = self.local.ask_directly(*node, ask, until).await;
         });
         join_all(again).await;
         responses
-    }
-
-    pub(super) async fn ask_directly(
-        &self,
-        node: NodeId,
-        request: &NodeRequest,
-        until: Instant,
-    ) -> NodeResponse {
-        let view = self.local.store.view();
-        let Some(peer) = view.peers.get(&node) else { return silent(node, GONE) };
-        let text = serde_json::to_string(request).expect("text, numbers and lists");
-        let patience = bounded(request, until).saturating_duration_since(Instant::now());
-        let failed = |why: &str| silent(node, &format!("{UNASKED}: {why}"));
-        match self.local.member_client.ask(view.me, peer, text, patience).await {
-            Ok(text) => {
-                serde_json::from_str(&text).unwrap_or_else(|_| failed("its answer cannot be read"))
-            }
-            Err(Unanswered::Away) => silent(node, GONE),
-            Err(Unanswered::Failed(why)) => failed(&why),
-        }
     }
 }
 

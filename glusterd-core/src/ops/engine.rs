@@ -7,6 +7,7 @@ use super::committed::{CommittedChange, NodeFailed};
 use super::concerned::Concerned;
 use super::direct::DirectNodes;
 use super::node::CATCH_UP;
+use super::node_hooks::PreHooksRun;
 use super::patience::time_for;
 use super::pool_nodes::PoolNodes;
 use super::refusals::{
@@ -27,6 +28,7 @@ use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -119,20 +121,12 @@ impl Engine {
     ) -> Result<String, Refusal> {
         let until = Instant::now() + time_for(op.patience(), reply);
         let access = op.access();
-        if let (Access::Change(_), Some(act)) = (&access, &self.before_changes) {
-            act().await.map_err(Refusal::staged)?;
-        }
-        let _turn = match &access {
-            Access::Read => None,
-            Access::Exclusive(name) | Access::Change(name) => {
-                let turn = tokio::time::timeout_at(until, self.queues.take(name)).await;
-                Some(turn.map_err(|_| busy())?)
-            }
-        };
+        let _turn = self.await_turn(&access, until).await?;
         let fresh = std::array::from_fn(|_| Uuid::new_v4());
         let direct = DirectNodes(&self.nodes);
         let nodes: &dyn NodeRequests = if author.is_anybody { &direct } else { &*self.nodes };
         let mut newest = if op.is_continuation() { None } else { self.caught_up(until).await };
+        let mut pre_hooks = PreHooksRun::default();
         loop {
             let mut versioned = newest.take().unwrap_or_else(|| self.store.versioned_view());
             if matches!(access, Access::Change(_)) {
@@ -157,13 +151,15 @@ impl Engine {
                 }
             };
             if let Some(hooks) = &commit.hooks {
-                self.nodes.local.pre_hooks(hooks.event, &hooks.pre, true).await;
+                self.nodes.pre_hooks(hooks, &mut pre_hooks, until).await;
             }
             let now = self.nodes.local.host.unix_time_s();
             match self.store.commit_noted(&versioned, &commit.edits, author, now).await {
                 Ok(revision) => {
                     *reply = filled;
-                    return self.converge(author, revision, commit, &versioned, until).await;
+                    return self
+                        .converge(author, revision, commit, &versioned, &pre_hooks, until)
+                        .await;
                 }
                 Err(CommitError::Conflict) => {
                     self.undo(&undo, until).await;
@@ -180,6 +176,20 @@ impl Engine {
                 }
             }
         }
+    }
+
+    /// Waits until the command may begin; others on its volume wait while the result lives.
+    async fn await_turn(
+        &self,
+        access: &Access,
+        until: Instant,
+    ) -> Result<Option<OwnedMutexGuard<()>>, Refusal> {
+        if let (Access::Change(_), Some(act)) = (access, &self.before_changes) {
+            act().await.map_err(Refusal::staged)?;
+        }
+        let (Access::Exclusive(name) | Access::Change(name)) = access else { return Ok(None) };
+        let turn = tokio::time::timeout_at(until, self.queues.take(name)).await;
+        turn.map(Some).map_err(|_| busy())
     }
 
     /// Refuses what the state of the pool's members does not allow.
@@ -271,6 +281,7 @@ impl Engine {
         revision: Revision,
         commit: Commit,
         before: &VersionedView,
+        pre_hooks: &PreHooksRun,
         until: Instant,
     ) -> Result<String, Refusal> {
         let me = before.view.me;
@@ -284,6 +295,7 @@ impl Engine {
             concerned: Concerned::by(&commit.edits, &before.view),
             first: &first,
             hooks: commit.hooks.as_ref(),
+            are_pre_hooks_done: pre_hooks.is_everywhere,
         };
         let failed = self.nodes.converge(&change, until).await;
         let left = until.saturating_duration_since(Instant::now());
@@ -347,6 +359,7 @@ impl Engine {
             concerned: Concerned::by(&commit.if_failed, &now.view),
             first: &[],
             hooks: None,
+            are_pre_hooks_done: false,
         };
         self.nodes.converge(&change, until).await;
         self.nodes.send_all(&commit.after_take_back, until).await;

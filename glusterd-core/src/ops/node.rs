@@ -4,17 +4,13 @@ use super::committed::NodeFailed;
 use super::converge::Converger;
 use super::departures::Departures;
 use super::marks::Marks;
-use super::request::{
-    CallBrick, CallService, CheckBricks, ConvergeTo, MarkBricks, NodeRequest, RemoteHooks,
-};
+use super::request::{CallBrick, CallService, CheckBricks, ConvergeTo, MarkBricks, NodeRequest};
 use super::response::{BrickStatus, CheckedBricks, HostFacts, NodeStatus, ServiceRow};
 use super::roots::RootSettings;
 use super::service_calls::with_short_client_names;
 use super::snapshot_work::SnapshotWork;
 use crate::health::Trends;
-use crate::host::{
-    HOOK_EVENTS, HookQueue, HookRun, Host, MarkBrick, Phase, PrepareBrick, StartBrick,
-};
+use crate::host::{HookQueue, Host, MarkBrick, PrepareBrick, StartBrick};
 use crate::membership::{CallingEnd, MemberClient, OwnStore};
 use crate::model::{Brick, BrickRef, NodeId, Refusal, Volume, VolumeName, errno};
 use crate::rpc::Dict;
@@ -123,10 +119,8 @@ impl LocalNode {
         request: &ConvergeTo,
         until: Instant,
     ) -> Result<(), Refusal> {
-        let event = |hooks: &RemoteHooks| HOOK_EVENTS.iter().find(|event| **event == hooks.event);
-        let hooks = request.hooks.as_ref().and_then(|hooks| Some((*event(hooks)?, hooks)));
-        if let Some((event, hooks)) = hooks {
-            self.pre_hooks(event, &hooks.pre, false).await;
+        if let Some(hooks) = request.hooks.as_ref().filter(|hooks| !hooks.is_pre_done) {
+            self.pre_hooks(&hooks.event, &hooks.pre, false).await;
         }
         let volumes: Vec<VolumeName> =
             request.volumes.iter().filter_map(|name| VolumeName::parse(name)).collect();
@@ -137,8 +131,8 @@ impl LocalNode {
             let texts: Vec<String> = failed.into_iter().map(|(_, text)| text).collect();
             return Err(Refusal::staged(texts.join("\n")));
         }
-        if let Some((event, hooks)) = hooks {
-            self.post_hooks(event, &hooks.post, false);
+        if let Some(hooks) = &request.hooks {
+            self.post_hooks(&hooks.event, &hooks.post, false);
         }
         Ok(())
     }
@@ -155,17 +149,6 @@ impl LocalNode {
     pub(super) async fn announce_caught_up(&self, volumes: &[(String, u32)]) {
         self.catch_up().await;
         self.announce_growth(volumes);
-    }
-
-    /// `is_own`: the command was given to this node.
-    pub(super) async fn pre_hooks(&self, event: &'static str, args: &[String], is_own: bool) {
-        let run = HookRun { event, phase: Phase::Pre, args: args.to_vec() };
-        self.host.run_hooks(&run.on_node(is_own, self.store.view().own_name())).await;
-    }
-
-    pub(super) fn post_hooks(&self, event: &'static str, args: &[String], is_own: bool) {
-        let run = HookRun { event, phase: Phase::Post, args: args.to_vec() };
-        self.post_hooks.push(run.on_node(is_own, self.store.view().own_name()));
     }
 
     pub(super) async fn locate(&self, hosts: &[String]) -> Vec<HostFacts> {

@@ -1,14 +1,21 @@
 //! What this node tells an administrator's command on another member: its clock, its disk, how far it has read.
 
 use super::node::LocalNode;
+use super::request::NodeRequest;
 use super::response::MachineFacts;
+use crate::model::NodeId;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// Longest wait for the disk under the working directory.
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl LocalNode {
+    /// Those of another member, asked without the coordination service. `None`: it does not answer.
+    pub(super) async fn facts_of(&self, node: NodeId, until: Instant) -> Option<MachineFacts> {
+        self.ask_directly(node, &NodeRequest::GetMachine, until).await.read().ok()
+    }
+
     pub(super) async fn machine_facts(&self) -> MachineFacts {
         let usage = timeout(DISK_TIMEOUT, self.host.brick_usage(&self.host.dirs().work, 0)).await;
         MachineFacts {

@@ -28,6 +28,19 @@ const LOOK_AGAIN: Duration = Duration::from_millis(50);
 /// The first pause while an invited node is on its way, which mostly takes a few of them. Pauses grow to [`LOOK_AGAIN`].
 const LOOK_AGAIN_FIRST: Duration = Duration::from_millis(2);
 
+/// Why the node `found` is not let in under the name of the `member`.
+fn other_uuid(view: &View, name: &str, member: NodeId, found: NodeId) -> String {
+    let has_bricks = view.volumes.values().any(|it| it.local_bricks(member).next().is_some());
+    let other_way = match has_bricks {
+        true => format!("give it another name, probe that and 'glusterd node replace {name} NEW'"),
+        false => format!("detach {name} first"),
+    };
+    format!(
+        "{name} is a member with the uuid {member}, and the node there has {found}: write the former one into its glusterd.info, \
+         or {other_way}"
+    )
+}
+
 impl LocalNode {
     pub(super) async fn find_peer(&self, name: &str) -> Result<PeerCandidate, Refusal> {
         match self.look_for_peer(name).await {
@@ -189,11 +202,7 @@ impl LocalNode {
         }
         // A member that has lost its store may come back, and nobody else under its name.
         if let Some(peer) = known.filter(|peer| peer.id != node) {
-            return unfit(format!(
-                "{name} is a member with the uuid {}, and the node there has {node}: write the former one into \
-                 its glusterd.info, or detach {name} first",
-                peer.id
-            ));
+            return unfit(other_uuid(&view, name, peer.id, node));
         }
         if self.has_rejoined(&remote, node, &view).await? {
             return Ok(Looked::Rejoined);

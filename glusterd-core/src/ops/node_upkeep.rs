@@ -126,6 +126,7 @@ impl LocalNode {
         })?;
         if let Some(own) = &self.own_store {
             own.rename(node);
+            membership::note_store_owner(&*self.host, node).await;
         }
         self.store.rename_node(node);
         Ok(())

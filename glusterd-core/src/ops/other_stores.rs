@@ -2,9 +2,7 @@
 //! on two nodes, or both were forced to go on. Nothing says which one counts, so neither is changed.
 
 use super::node::LocalNode;
-use super::request::NodeRequest;
-use super::response::{MachineFacts, NodeResponse};
-use crate::model::{NodeId, Peer};
+use crate::model::NodeId;
 use crate::store::{Freshness, HoldCause, View};
 use coord_api::Health;
 use futures_util::{FutureExt, StreamExt, stream};
@@ -12,6 +10,7 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 /// Between two looks at members without a session. One that is on its way to this store has come by the second one.
@@ -39,38 +38,28 @@ impl LocalNode {
         Uuid::from_bytes(self.store.coordinator().info().cluster_id.0)
     }
 
-    /// `None`: the member does not answer.
-    async fn facts_of(&self, me: NodeId, peer: &Peer) -> Option<MachineFacts> {
-        let request = serde_json::to_string(&NodeRequest::GetMachine).expect("a word");
-        let answer = self.member_client.ask(me, peer, request, ANSWER_TIMEOUT).await.ok()?;
-        match serde_json::from_str(&answer).ok()? {
-            NodeResponse::Machine(facts) => Some(facts),
-            _ => None,
-        }
-    }
-
     /// The other store of the pool in which a member without a session is. `known`: that in which it was found before.
-    async fn other_store_of(&self, me: NodeId, peer: Peer, known: Option<Uuid>) -> Option<Uuid> {
+    async fn other_store_of(&self, node: NodeId, known: Option<Uuid>) -> Option<Uuid> {
         let (Some(own), Some((pool, cluster))) = (&self.own_store, self.working_store()) else {
             return known;
         };
         // A member that is down, or whose store has no quorum just now, may have made changes there and may make more.
-        let Some(facts) = self.facts_of(me, &peer).await else { return known };
+        let Some(facts) = self.facts_of(node, Instant::now() + ANSWER_TIMEOUT).await else {
+            return known;
+        };
         if known.is_some() && facts.cluster == known {
             return known;
         }
         let (_, other) = facts.store.filter(|there| there.0 == pool && there.1 != cluster)?;
         // Those who have begun apart and never met are brought together by a change: `coordinator begin`.
-        own.knows_key_of(peer.id).await.unwrap_or(false).then_some(other)
+        own.knows_key_of(node).await.unwrap_or(false).then_some(other)
     }
 
     /// Members without a session that are in another store, each with its id. `held`: those for which this node holds.
     async fn members_elsewhere(&self, view: &View, held: &OtherStores) -> OtherStores {
-        let absent = view.others().filter(|peer| !view.alive.contains(&peer.id));
-        let looks = stream::iter(absent.cloned().collect::<Vec<Peer>>()).map(|peer| {
-            let node = peer.id;
-            self.other_store_of(view.me, peer, held.get(&node).copied())
-                .map(move |it| Some((node, it?)))
+        let absent = view.others().map(|peer| peer.id).filter(|node| !view.alive.contains(node));
+        let looks = stream::iter(absent.collect::<Vec<NodeId>>()).map(|node| {
+            self.other_store_of(node, held.get(&node).copied()).map(move |it| Some((node, it?)))
         });
         looks.buffered(LOOKS_MAX).filter_map(ready).collect().await
     }

@@ -68,6 +68,7 @@ impl PoolNodes {
             hooks: change.hooks.map(|hooks| RemoteHooks {
                 event: hooks.event.to_owned(),
                 pre: hooks.pre.clone(),
+                is_pre_done: change.are_pre_hooks_done,
                 post: hooks.post.clone(),
             }),
             first: change.first.iter().map(|(node, first)| (node.0, first.clone())).collect(),
@@ -111,7 +112,7 @@ impl PoolNodes {
         self.mailbox.tell(&AnnounceGrowth { volumes }.into(), others, until).await;
     }
 
-    fn others(&self, nodes: &BTreeSet<NodeId>) -> Vec<NodeId> {
+    pub(super) fn others(&self, nodes: &BTreeSet<NodeId>) -> Vec<NodeId> {
         let me = self.local.me();
         nodes.iter().copied().filter(|node| *node != me).collect()
     }

@@ -12,7 +12,7 @@ use super::response::{
 };
 use super::roots::NodeRoots;
 use super::session_settings::SettingCheck;
-use crate::health::BrickTrend;
+use crate::health::{BrickTrend, MountsByBrick};
 use crate::host::FragmentVersions;
 use crate::model::{Brick, Volume};
 use crate::options::NodeFacts;
@@ -72,6 +72,8 @@ requests! {{
     AwaitPeer: AwaitPeer { node: Uuid, } -> ();
     /// Wait for a former member to leave the built-in store, or take it out.
     AwaitGone: AwaitGone { node: Uuid, may_go: bool, } -> ();
+    /// Run the `pre` hook scripts of a change that is about to be committed.
+    PreHooks: RunPreHooks { event: String, arguments: Vec<String>, } -> ();
     /// Act on that revision for these volumes, after what the node is asked to do `first`, with the hook
     /// scripts before and after.
     Settle: ConvergeTo {
@@ -186,6 +188,8 @@ requests! {{
     FindUnhealed: FindUnhealed { path: String, ids: Vec<String>, } -> Option<String>;
     /// Which versions do these fragments of a dispersed brick have? Without `gfids`: those that other bricks may lack.
     FragmentVersions: GetFragmentVersions { path: String, gfids: Option<Vec<Uuid>>, } -> FragmentVersions;
+    /// Which machines have mounts at the volume's bricks here?
+    FindMounts: FindMounts { volume: String, } -> MountsByBrick;
     /// Name a file that a client has open on this brick, or opens soon.
     FindOpenFile: FindOpenFile { volume: String, path: String, } -> Option<String>;
     /// Make the other copies remember, through a mount of `volfile`, that the bricks with these ids lack
@@ -250,6 +254,9 @@ requests! {{
 pub struct RemoteHooks {
     pub event: String,
     pub pre: Vec<String>,
+    /// The nodes were asked to run these before the commit.
+    #[serde(default)]
+    pub is_pre_done: bool,
     pub post: Vec<String>,
 }
 

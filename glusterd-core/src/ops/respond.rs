@@ -2,15 +2,17 @@
 //! of others.
 
 use super::node::LocalNode;
-use super::request::{
-    CheckKeys, ClearSharedStorage, GetMachine, GetRoots, NodeRequest, ProbeSync, Request, TellTime,
-};
+use super::request::{CheckKeys, GetMachine, GetRoots, NodeRequest, ProbeSync, Request, TellTime};
 use super::response::{NodeResponse, ResponseBody};
 use crate::model::{NodeId, Refusal};
 use tokio::time::Instant;
 
 /// Of the type that the request names.
 fn response<R: Request>(_: &R, result: Result<R::Response, Refusal>) -> NodeResponse {
+    outcome(result)
+}
+
+fn outcome(result: Result<impl ResponseBody, Refusal>) -> NodeResponse {
     match result {
         Ok(body) => body.into_response(),
         Err(Refusal { text, errno, .. }) => NodeResponse::Refused { text, errno },
@@ -43,6 +45,7 @@ impl LocalNode {
             NodeRequest::Locate(r) => response(r, Ok(self.locate(&r.hosts).await)),
             NodeRequest::AwaitClients => done(self.departures.clients_have_reconnected()).await,
             NodeRequest::Settle(r) => response(r, self.converge_for(r, until).await),
+            NodeRequest::PreHooks(r) => done(self.pre_hooks(&r.event, &r.arguments, false)).await,
             NodeRequest::TellClients(r) => done(self.announce_caught_up(&r.volumes)).await,
             NodeRequest::CheckBricks(r) => response(r, self.check_bricks(r).await),
             NodeRequest::MarkBricks(r) => response(r, self.mark_bricks(r, until).await),
@@ -69,15 +72,14 @@ impl LocalNode {
             NodeRequest::ResumeBrick(r) => response(r, self.resume_brick(r).await),
             NodeRequest::MarkEmpty(r) => response(r, self.mark_empty(&r.paths).await),
             NodeRequest::ExpectBricks(r) => done(async { self.expect_bricks(&r.paths) }).await,
+            NodeRequest::FindMounts(r) => response(r, self.find_mounts(&r.volume).await),
             NodeRequest::FindUnhealed(r) => response(r, self.find_unhealed(r).await),
             NodeRequest::FragmentVersions(r) => response(r, self.fragment_versions(r).await),
             NodeRequest::FindOpenFile(r) => response(r, Ok(self.find_open_file(r).await)),
             NodeRequest::BlameEmpty(r) => response(r, self.blame_empty(r).await),
             // What the installed release's own programs do, and files for them.
             NodeRequest::Execute(r) => response(r, self.run_program(r).await),
-            NodeRequest::ClearSharedStorage => {
-                response(&ClearSharedStorage, self.clear_shared_storage().await)
-            }
+            NodeRequest::ClearSharedStorage => outcome(self.clear_shared_storage().await),
             NodeRequest::CheckEncryption(r) => response(r, self.check_encryption(r).await),
             NodeRequest::Ganesha(r) => response(r, self.step_ganesha(&r.step).await),
             NodeRequest::ReadShared(r) => response(r, self.read_shared(&r.source).await),

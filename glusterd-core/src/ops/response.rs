@@ -4,7 +4,7 @@ use super::quota::QuotaUsage;
 use super::request::SharedFile;
 use super::roots::NodeRoots;
 use super::session_settings::SettingCheck;
-use crate::health::BrickTrend;
+use crate::health::{BrickTrend, MountsByBrick};
 use crate::host::{BrickPlace, FragmentVersions, FsDetail, PlannedSnapshot};
 use crate::model::{Brick, BrickMount, Counts, DefragStatus, errno};
 use crate::options::NodeFacts;
@@ -37,6 +37,7 @@ pub enum NodeResponse {
     Setting(SettingCheck),
     Machine(MachineFacts),
     Fragments(FragmentVersions),
+    Mounts(MountsByBrick),
     /// The node says no, in stock's words.
     Refused {
         text: String,
@@ -143,7 +144,8 @@ bodies!(
     Workers(Vec<BrickWorker>),
     Setting(SettingCheck),
     Machine(MachineFacts),
-    Fragments(FragmentVersions)
+    Fragments(FragmentVersions),
+    Mounts(MountsByBrick)
 );
 
 impl ResponseBody for () {

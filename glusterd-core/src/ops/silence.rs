@@ -16,7 +16,7 @@ const PART_MIN: Duration = Duration::from_secs(5);
 
 pub(super) fn bounded(request: &NodeRequest, until: Instant) -> Instant {
     let part = match request {
-        NodeRequest::Settle(_) => CONVERGE_PART,
+        NodeRequest::Settle(_) | NodeRequest::PreHooks(_) => CONVERGE_PART,
         NodeRequest::BrickOp(call) if call.tests_speed() => return until,
         NodeRequest::Status(_)
         | NodeRequest::BrickOp(_)
@@ -26,6 +26,7 @@ pub(super) fn bounded(request: &NodeRequest, until: Instant) -> Instant {
         | NodeRequest::FindUnhealed(_)
         | NodeRequest::FragmentVersions(_)
         | NodeRequest::FindOpenFile(_)
+        | NodeRequest::FindMounts(_)
         | NodeRequest::CheckEncryption(_)
         | NodeRequest::Locate(_) => LOOK_PART,
         _ => return until,

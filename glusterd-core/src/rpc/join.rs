@@ -24,12 +24,13 @@ procedures! {
         11 VOLUMES,
         12 REJOIN,
         13 ASK,
+        14 AUTHORITIES,
     }
 }
 
 impl JoinProc {
     /// What other nodes ask for.
-    pub const OF_NODES: [JoinProc; 9] = [
+    pub const OF_NODES: [JoinProc; 10] = [
         JoinProc::LOOK,
         JoinProc::JOIN,
         JoinProc::REQUEST_INVITATION,
@@ -39,6 +40,7 @@ impl JoinProc {
         JoinProc::VOLUMES,
         JoinProc::REJOIN,
         JoinProc::ASK,
+        JoinProc::AUTHORITIES,
     ];
 
     /// What an administrator of the machine asks for.
@@ -48,7 +50,7 @@ impl JoinProc {
 
 xdr_struct! {
     /// `node`: the uuid of who asks. Of LOOK; of REQUEST_INVITATION, by which a member that has lost its store asks to
-    /// be fetched; of VOTE, by which a node asks to begin the pool; of GIVE_BACK_VOTE and VOLUMES.
+    /// be fetched; of VOTE, by which a node asks to begin the pool; of GIVE_BACK_VOTE, VOLUMES and AUTHORITIES.
     pub struct LookReq { node: String }
 
     /// `ready`, `invitable`: 1 for yes. A node that is not invitable uses another service than the built-in store, and is ready
@@ -84,7 +86,7 @@ xdr_struct! {
     /// `pool`: a uuid, or empty for the pool of the node that is asked.
     pub struct DumpPoolReq { pool: String }
 
-    /// `text`: JSON, of STATUS, DUMP and ASK.
+    /// `text`: JSON, of STATUS, DUMP, ASK and AUTHORITIES.
     pub struct TextRsp { op_ret: i32, op_errstr: String, text: String }
 }
 

@@ -72,6 +72,7 @@ impl Program for Join {
             JoinProc::VOTE => done(desk.vote(&node()?, from).await),
             JoinProc::GIVE_BACK_VOTE => done(desk.take_vote_back(&node()?, from).await),
             JoinProc::VOLUMES => desk.volumes(&node()?, from).await.to_bytes(),
+            JoinProc::AUTHORITIES => text_response(Ok(desk.authorities(&node()?))).to_bytes(),
             JoinProc::REJOIN => done(desk.rejoin(&invitation()?, from).await),
             JoinProc::ASK => {
                 let answer = self.answer(&AskReq::from_bytes(&arguments)?, from).await;

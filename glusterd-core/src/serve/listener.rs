@@ -19,6 +19,7 @@ use std::fs;
 use std::io;
 use std::io::ErrorKind::{ConnectionReset, NotConnected, WouldBlock};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -222,14 +223,17 @@ impl Listener {
             };
             let ends = ends(&accepted);
             let origin_of = self.origin_of.clone();
-            let Some(place) = admission.enter(ends.0, other_end(&origin_of, ends)) else {
+            let Some(place) =
+                admission.enter(ends.0, other_end(&origin_of, ends, accepted.as_fd()))
+            else {
                 warn!(peer = %ends.0, "too many connections, this one is closed");
                 continue;
             };
+            // Who belongs to the pool is known only when there is a service. Then the connection is looked at again.
+            let waiting = service.borrow().is_none().then(|| accepted.as_fd().try_clone_to_owned());
             let opened = accepted.open(limits.first_record_time);
             let (mut service, admission) = (service.clone(), admission.clone());
             tokio::spawn(async move {
-                let waits = service.borrow().is_none();
                 let arriving = async {
                     let stream = opened.await?;
                     let ready = service.wait_for(Option::is_some).await.ok()?.clone();
@@ -243,10 +247,9 @@ impl Listener {
                     return;
                 };
                 let mut place = place;
-                if waits {
-                    // Only now it is known who belongs to the pool.
+                if let Some(Ok(socket)) = waiting {
                     drop(place);
-                    match admission.enter(ends.0, other_end(&origin_of, ends)) {
+                    match admission.enter(ends.0, other_end(&origin_of, ends, socket.as_fd())) {
                         Some(known) => place = known,
                         None => return,
                     }
@@ -264,6 +267,15 @@ impl Listener {
                 let (stream, peer) = listener.accept().await?;
                 Ok(Accepted::Tcp(stream, peer, *keepalive, security.clone()))
             }
+        }
+    }
+}
+
+impl AsFd for Accepted {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        match self {
+            Accepted::Unix(stream) => stream.as_fd(),
+            Accepted::Tcp(stream, ..) => stream.as_fd(),
         }
     }
 }
@@ -314,11 +326,20 @@ fn ends(accepted: &Accepted) -> (ConnectionPeer, Option<SocketAddr>) {
     }
 }
 
-fn other_end(origin_of: &OriginOf, ends: (ConnectionPeer, Option<SocketAddr>)) -> OtherEnd {
+fn other_end(
+    origin_of: &OriginOf,
+    ends: (ConnectionPeer, Option<SocketAddr>),
+    socket: BorrowedFd<'_>,
+) -> OtherEnd {
     match ends {
         // Nobody but root can open the socket.
         (ConnectionPeer::Unix, _) => OtherEnd { origin: Origin::Own, user: Some(0) },
-        (ConnectionPeer::Tcp(peer), Some(here)) => origin_of(peer, here),
+        (ConnectionPeer::Tcp(peer), Some(here)) => {
+            let found = origin_of(peer, here);
+            // What was sent before a reset can still be read, and a program of root's may have connected from that port since.
+            let is_connected = rustix::net::getpeername(socket).is_ok();
+            if is_connected { found } else { Origin::Foreign.into() }
+        }
         (ConnectionPeer::Tcp(_), None) => Origin::Foreign.into(),
     }
 }
@@ -356,4 +377,24 @@ fn tune(stream: &TcpStream, keepalive: Keepalive) -> io::Result<()> {
     sockopt::set_tcp_keepcnt(stream, keepalive.count)?;
     sockopt::set_tcp_user_timeout(stream, USER_TIMEOUT_MS)?;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The kernel names whoever has the port now, which may be root's next connection.
+    #[tokio::test]
+    async fn a_connection_that_was_reset_is_nobodys() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let caller = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (stream, peer) = listener.accept().await.unwrap();
+        let ends = (ConnectionPeer::Tcp(peer), stream.local_addr().ok());
+        let root: OriginOf = Arc::new(|_, _| Origin::Own.into());
+        assert_eq!(other_end(&root, ends, stream.as_fd()).origin, Origin::Own);
+        sockopt::set_socket_linger(&caller, Some(Duration::ZERO)).unwrap();
+        drop(caller);
+        stream.readable().await.unwrap();
+        assert_eq!(other_end(&root, ends, stream.as_fd()).origin, Origin::Foreign);
+    }
 }

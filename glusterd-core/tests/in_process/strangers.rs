@@ -8,7 +8,7 @@ use glusterd_core::membership::{JoinResponder, OwnStore};
 use glusterd_core::model::NodeId;
 use glusterd_core::rpc::join::{JoinReq, LookReq};
 use glusterd_core::store::Readiness;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -27,6 +27,14 @@ impl OwnStore for HeldStore {
 
     async fn invite(&self, _: &str, _: NodeId, _: &str) -> Result<String> {
         Ok("invitation".to_owned())
+    }
+
+    fn authorities(&self) -> BTreeSet<String> {
+        BTreeSet::new()
+    }
+
+    fn authorities_in(&self, _: &str) -> Result<BTreeSet<String>> {
+        Ok(BTreeSet::new())
     }
 
     async fn knows_key_of(&self, _: NodeId) -> Result<bool> {

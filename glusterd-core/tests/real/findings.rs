@@ -118,6 +118,15 @@ fn a_frozen_disk_is_named_until_it_is_thawed() {
     finds(&sandbox, &["brick-stalled"], 2);
     let told = sandbox.sh("glusterd health").out;
     assert!(told.contains("node1:/srv/b/disk/v") && !told.contains("node1:/srv/b/v"), "{told}");
+    // A daemon that starts raises the counters of its bricks, and has to end all the same.
+    let counter = || sandbox.sh("cat /srv/b/v/.glusterfs/rollback_counter").out;
+    sandbox.end("TERM");
+    let before = counter();
+    sandbox.start();
+    let limit = std::time::Duration::from_secs(60);
+    sandbox.until("the other brick's counter is raised", limit, |_| counter() != before);
+    sandbox.end("TERM");
+    sandbox.start();
     drop(thaw);
     finds(&sandbox, &[], 0);
 }

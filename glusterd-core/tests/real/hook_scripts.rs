@@ -32,3 +32,35 @@ fn shared_storage_is_made_and_mounted() {
         });
     }
 }
+
+/// What a script sees of the volume and its brick tells when it has run. Some events have one on the second node alone.
+#[test]
+fn pre_scripts_end_on_all_nodes_before_anything_changes() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    own_etc(&field);
+    let install = |node: usize, event: &str| {
+        let script = format!(
+            r#"file=/var/lib/glusterd/hooks/1/{event}/pre/S01look
+            cat > $file <<'END'
+#!/bin/sh
+sleep 1
+info=/var/lib/glusterd/vols/v/info
+echo {event} $(grep -s '^status=' $info) $(grep -s '^user[.]' $info) $(pgrep -cx -r S,R,D glusterfsd) >> /run/seen
+END
+            chmod +x $file"#
+        );
+        assert_eq!(field.node(node).sh(&script).exit, 0);
+    };
+    for event in ["create", "set"] {
+        field.all().for_each(|node| install(node, event));
+    }
+    ["start", "stop", "delete"].into_iter().for_each(|event| install(2, event));
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    for line in ["start v", "set v user.a 1", "stop v", "delete v"] {
+        field.must(1, &format!("volume {line}"));
+    }
+    assert_eq!(
+        field.node(2).read("/run/seen"),
+        "create 0\nstart status=0 0\nset status=1 1\nstop status=1 user.a=1 1\ndelete status=2 user.a=1 0\n"
+    );
+}

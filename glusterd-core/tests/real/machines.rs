@@ -205,6 +205,38 @@ fn a_copy_of_a_member_takes_no_part() {
     field.until("it is over", SETTLE, |field| !told(field).contains("node-"));
 }
 
+/// A usual recipe after a lost system disk. The copy has the neighbour's key and vote in it.
+#[test]
+fn a_node_is_rebuilt_from_a_neighbours_files() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.agree(&[1, 2, 3]).unwrap();
+    let uuid = |node: usize| field.node(node).sh(&format!("sed -n s/^UUID=//p {INFO}")).out;
+    let (neighbour, own) = (uuid(2), uuid(3));
+    let (neighbour, own) = (neighbour.trim(), own.trim());
+    let peer = field.node(3).read(&format!("/var/lib/glusterd/peers/{neighbour}"));
+    field.cut_power(3);
+    copy(&field, 2, 3);
+    let recipe = format!(
+        "sed -i s/{neighbour}/{own}/ {INFO} && cd /var/lib/glusterd/peers && rm {own} && printf '{peer}' > {neighbour}"
+    );
+    assert_eq!(field.node(3).sh(&recipe).exit, 0);
+    field.start(3);
+    field.until("it says what helps", SETTLE, |field| {
+        let refused = field.gluster(3, "volume set v user.mark early");
+        refused.exit != 0 && refused.err.contains("peer probe")
+    });
+    field.must(2, "volume set v user.mark others");
+    field.must(1, "peer probe node3");
+    field.until("all is well", SETTLE, |field| field.node(1).sh("glusterd health").exit == 0);
+    field.await_masters();
+    field.kill(1);
+    field.until("the two others are a quorum", SETTLE, |field| {
+        field.gluster(3, "volume set v user.mark rebuilt").exit == 0
+    });
+}
+
 /// What anybody may read or change is named when the daemon starts.
 #[test]
 fn an_open_service_and_an_open_secret_are_named() {

@@ -43,13 +43,47 @@ fn no_brick_is_added_while_a_member_runs_without_the_service() {
     field.must(1, "volume create v node1:/srv/b/v force");
     field.must(1, "volume start v");
     field.close_port_from(3, 2379);
-    field.until("its session has ended", SETTLE, |field| field.connected(1) == 1);
     let add = "volume add-brick v node2:/srv/b/v force";
-    let refused = field.gluster(1, add);
-    assert!(
-        refused.exit != 0 && refused.err.contains("runs on node3 without a session"),
-        "{refused:?}"
-    );
+    // Its session lasts for some seconds, and has ended by the second time.
+    for _ in 0..2 {
+        let refused = field.gluster(1, add);
+        assert!(
+            refused.exit != 0 && refused.err.contains("runs on node3 without a session"),
+            "{refused:?}"
+        );
+        field.until("its session has ended", SETTLE, |field| field.connected(1) == 1);
+    }
     field.kill(3);
     field.must(1, add);
+}
+
+/// To the pool, a server of volfiles that is frozen, or cut off both ways, looks like one that is dead.
+#[test]
+fn no_file_moves_to_a_brick_that_a_mount_has_not_heard_of() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node1:/srv/b/v force");
+    field.must(1, "volume start v");
+    let mount = |server: &str| {
+        assert_eq!(field.client.sh(&format!("mount -t glusterfs {server}:/v /mnt/m")).exit, 0);
+    };
+    let readable = || field.client.sh("cat /mnt/m/f* | wc -l").out;
+    mount("node3");
+    assert_eq!(field.client.sh("for n in $(seq 40); do echo x > /mnt/m/f$n; done").exit, 0);
+    assert_eq!(field.node(3).sh("kill -STOP $(cat /run/glusterd.pid)").exit, 0);
+    field.until("it is away", SETTLE, |field| field.connected(1) == 1);
+    field.must(1, "volume add-brick v node2:/srv/b/v force");
+    let lines = ["volume rebalance v start", "volume remove-brick v node1:/srv/b/v start"];
+    for line in lines {
+        let refused = field.gluster(1, line);
+        let is_named = refused.err.contains("have no connection to the brick node2:/srv/b/v");
+        assert!(refused.exit != 0 && is_named, "{refused:?}");
+    }
+    assert_eq!(readable(), "40\n");
+    assert_eq!(field.client.sh("umount /mnt/m").exit, 0);
+    mount("node1");
+    field.must(1, lines[1]);
+    field.until("the files have moved", SETTLE, |field| {
+        field.gluster(1, "volume remove-brick v node1:/srv/b/v status").out.contains("completed")
+    });
+    assert_eq!(readable(), "40\n");
 }

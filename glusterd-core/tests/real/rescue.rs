@@ -316,3 +316,26 @@ fn a_pool_is_split_in_its_files() {
     }
     assert_eq!(bricks(), ran);
 }
+
+/// The fourth machine says the uuid of node 2, which is off, where that one's name leads; node 1 alone has no quorum.
+#[test]
+fn a_member_without_its_store_follows_no_stranger_while_another_member_runs() {
+    let field = Field::pool(Plan::of(Backend::Local, 4), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.agree(&[1, 2, 3]).unwrap();
+    let info = field.node(2).read("/var/lib/glusterd/glusterd.info");
+    field.each(&[3, 4], |node| field.node(node).end("TERM"));
+    assert_eq!(field.node(3).sh("rm -r /var/lib/glusterd/coordination/local").exit, 0);
+    field.node(2).end("TERM");
+    let hosts = "sed 's/^10.9.2.2 /10.9.4.2 /' /run/hosts > /run/h && cat /run/h > /run/hosts";
+    assert_eq!(field.node(3).sh(hosts).exit, 0);
+    let stranger =
+        format!("cd /var/lib/glusterd && rm -r coordination && printf '{info}' > glusterd.info");
+    assert_eq!(field.node(4).sh(&stranger).exit, 0);
+    field.start(4);
+    field.must(4, "volume create own node4:/srv/b/own force");
+    field.start(3);
+    let refused = field.gluster(4, "peer probe node3");
+    assert!(refused.exit != 0 && refused.err.contains("another store, says node1"), "{refused:?}");
+    assert!(!field.gluster(4, "volume list").out.contains("v\n"));
+}

@@ -5,6 +5,7 @@
 //! store cannot be opened, because no master answers or its disk fails, this is tried again and again.
 
 mod address;
+mod authorities;
 mod problem;
 mod reopen;
 

@@ -1,0 +1,45 @@
+//! A member that has lost its store knows its peers by their addresses alone, and somebody may have taken that of one which is
+//! away. So it follows no invitation that a running peer does not know to be from their store.
+
+use super::join_responder::JoinResponder;
+use super::own_store::OwnStore;
+use super::visit::visits_of;
+use crate::model::NodeId;
+use crate::rpc::join::LookReq;
+use futures_util::future::join_all;
+use std::collections::BTreeSet;
+
+impl JoinResponder {
+    /// The authorities of this node's store as JSON, if who asks is a member there. Every handshake shows them.
+    pub fn authorities(&self, asked: &LookReq) -> String {
+        let view = self.store.followed().borrow().view.clone();
+        let is_member = NodeId::parse(&asked.node).is_some_and(|id| view.peers.contains_key(&id));
+        let own = self.own.as_ref().filter(|_| is_member);
+        serde_json::to_string(&own.map(|own| own.authorities()).unwrap_or_default()).expect("texts")
+    }
+
+    /// # Errors
+    /// A peer of this node's files has it as a member of another store; or it is no invitation.
+    pub(super) async fn refuse_contradicted(
+        &self,
+        own: &dyn OwnStore,
+        invitation: &str,
+    ) -> Result<(), String> {
+        let invited: BTreeSet<String> =
+            own.authorities_in(invitation).map_err(|error| error.to_string())?;
+        let found = visits_of(&self.host, &self.calling_end, &self.files, |_| true).await;
+        let opinions = found.iter().map(async |found| {
+            let known = found.remote.as_ref()?.authorities(self.files.me).await;
+            (!known.is_empty() && !invited.is_subset(&known)).then_some(found.peer.name.as_str())
+        });
+        let others: Vec<&str> = join_all(opinions).await.into_iter().flatten().collect();
+        if others.is_empty() {
+            return Ok(());
+        }
+        Err(format!(
+            "it is a member of another store, says {}. Probe it from there. If that store is not to count: stop glusterd there, and \
+             move coordination/local below the working directory away",
+            others.join(", ")
+        ))
+    }
+}
