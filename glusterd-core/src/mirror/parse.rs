@@ -11,7 +11,7 @@ use crate::model::{
     Brick, BrickMount, Counts, Credentials, DefragStatus, Global, Kind, Layout, NodeId,
     OP_VERSION_MAX, OP_VERSION_MIN, OptionList, Peer, PeerState, Progress, SnapshotName,
     SnapshotOf, Status, Task, TaskKind, ThinArbiter, Transport, Volume, VolumeId, VolumeName,
-    VolumeSnapshot,
+    VolumeSnapshot, ZFS, ZFS_SNAPSHOTS,
 };
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::str::FromStr;
@@ -241,7 +241,14 @@ fn mount(lines: &mut Lines<'_>, path: &str) -> Option<BrickMount> {
     let options = lines.take("mnt-opts").unwrap_or_default().to_owned();
     let origin = lines.take("origin_path").unwrap_or_default().to_owned();
     let device = lines.take("device_path").filter(|device| !device.is_empty()).map(str::to_owned);
-    let is_lvm = !["btrfs", "zfs"].contains(&&*fs_name);
+    if fs_name == ZFS && !origin.is_empty() {
+        let snapshot = path.split_once(ZFS_SNAPSHOTS).map(|(dataset, rest)| {
+            format!("{dataset}{ZFS_SNAPSHOTS}{}", rest.split('/').next().unwrap_or_default())
+        });
+        let (driver, device) = (ZFS.to_owned(), snapshot.unwrap_or_default());
+        return Some(BrickMount { driver, device, fs_name, options, origin });
+    }
+    let is_lvm = fs_name != "btrfs";
     let device =
         device.or_else(|| logical_volume(path).filter(|_| is_lvm && !origin.is_empty()))?;
     let driver = if fs_name == "btrfs" { "btrfs" } else { "lvm" }.to_owned();

@@ -23,12 +23,13 @@ pub const SNAPSHOT_KEYS: [&str; 3] =
 fn snapshot_values(volume: &Volume) -> [Option<String>; 3] {
     let mounted = volume.bricks.iter().find(|brick| brick.mount.is_some());
     let folder = mounted.and_then(|brick| brick.own_mount());
-    let is_lvm = folder.is_some_and(|(_, mount)| mount.driver == "lvm");
+    let plugin = mounted.and_then(|brick| brick.mount.as_ref()).map(|it| it.driver.to_uppercase());
+    let plugin = plugin.filter(|name| ["LVM", "ZFS"].contains(&name.as_str()));
     let id = folder.and_then(|(folder, _)| folder.rsplit('/').nth(1)).map(str::to_owned);
     // A clone's folder is called after the volume, and stock knows it by that.
     let is_own = |id: &String| *id == volume.id.0.simple().to_string();
     let from = id.filter(|id| volume.snapshot.is_none() && !is_own(id));
-    [from.clone(), is_lvm.then(|| "LVM".to_owned()), from]
+    [from.clone(), plugin, from]
 }
 
 /// `vols/V/info`, but for lines that only some releases have; `op_version` is the pool's.
@@ -129,7 +130,8 @@ pub fn brick(brick: &Brick, port: u16, release: Release) -> String {
             let _ = writeln!(out, "origin_path={}", mount.origin);
         }
         // Release 11 does without it, and other ones lose nothing by it.
-        if !has_origin || logical_volume(&brick.path).as_ref() != Some(&mount.device) {
+        let is_implied = has_origin && logical_volume(&brick.path).as_ref() == Some(&mount.device);
+        if !is_implied && !mount.is_zfs() {
             let _ = writeln!(out, "device_path={}", mount.device);
         }
     }

@@ -42,7 +42,7 @@ pub use rename::HostRename;
 pub use replication::{ReplicationSession, ReplicationState, SecondaryVolume};
 pub use schedule::{SCHEDULE, SnapshotInterval, SnapshotSchedule};
 pub use snapshot::{UnownedBricks, VolumeSnapshot};
-pub use snapshot_origin::{BrickMount, SnapshotOf};
+pub use snapshot_origin::{BrickMount, SnapshotOf, ZFS, ZFS_SNAPSHOTS};
 pub use task::{Counts, DefragStatus, Progress, Task, TaskKind};
 pub use volume::{
     Credentials, MISSED_VERSIONS_MAX, Status, SweptVolume, ThinArbiter, Transport, Volume,

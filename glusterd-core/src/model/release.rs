@@ -38,6 +38,11 @@ impl Release {
         self.major >= 11
     }
 
+    /// Whether the bricks of a snapshot keep the mark of the volume that it was taken of: on ZFS they cannot be written.
+    pub fn keeps_marks_in_snapshots(self) -> bool {
+        self.major >= 11
+    }
+
     /// Whether texts about options name the range of their values.
     pub fn shows_ranges(self) -> bool {
         self.major >= 11

@@ -18,11 +18,17 @@ impl From<SnapshotOf> for (SnapshotName, VolumeName) {
     }
 }
 
+/// Name of the file system, and of its driver.
+pub const ZFS: &str = "zfs";
+/// Where a dataset shows its snapshots.
+pub const ZFS_SNAPSHOTS: &str = "/.zfs/snapshot/";
+
 /// The file system that the daemon itself mounts for a brick: that of a brick's snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct BrickMount {
     /// Name of the driver that has made it (`host::SnapshotDriver`).
     pub driver: String,
+    /// On ZFS the folder of the snapshot, and empty for a dataset.
     pub device: String,
     pub fs_name: String,
     /// As of mount(8); on btrfs they name the subvolume.
@@ -30,4 +36,11 @@ pub struct BrickMount {
     /// Path of the brick that was copied; empty where that is not known. GlusterFS 11 finds the device by it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub origin: String,
+}
+
+impl BrickMount {
+    /// Whether GlusterFS 11 has made it on ZFS, which mounts it by itself.
+    pub fn is_zfs(&self) -> bool {
+        self.driver == ZFS
+    }
 }

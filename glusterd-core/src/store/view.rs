@@ -7,7 +7,7 @@
 use super::deleted::Deleted;
 use crate::model::{
     Brick, BrickRef, Global, NodeId, Peer, Progress, Release, SnapshotName, UnownedBricks, Volume,
-    VolumeName, VolumeSnapshot, overlaps,
+    VolumeId, VolumeName, VolumeSnapshot, overlaps,
 };
 use crate::options::OptionMap;
 use std::collections::{BTreeMap, BTreeSet};
@@ -87,6 +87,12 @@ impl View {
     pub fn any_volume(&self, name: &str) -> Option<&Arc<Volume>> {
         let of_snapshot = || self.snapshot_volumes().find(|volume| volume.name.as_str() == name);
         self.volumes.get(name).or_else(of_snapshot)
+    }
+
+    /// The id with which the volume's bricks on this node are marked. Stock's daemon starts no brick with another one.
+    pub fn mark_of(&self, volume: &Volume) -> VolumeId {
+        let taken = volume.snapshot.as_ref().filter(|_| self.release.keeps_marks_in_snapshots());
+        taken.and_then(|of| self.volumes.get(&of.parent)).map_or(volume.id, |parent| parent.id)
     }
 
     pub fn snapshot_volumes(&self) -> impl Iterator<Item = &Arc<Volume>> {

@@ -118,6 +118,7 @@ pub fn command(
         .args(["--brick-name", path, "-l", &dirs.brick_log(path)])
         .xlator_options([format!("*-posix.glusterd-uuid={me}")])
         .args(["--process-name", "brick"])
+        .xlator_options(with_other_mark(view, volume, path))
         .args(cx.localtime())
         .args(["--brick-port", &port.to_string()])
         .args(flag("config.global-threading").then_some("--global-threading"))
@@ -128,6 +129,20 @@ pub fn command(
         .xlator_options(family.map(|family| format!("transport.address-family={family}")))
         .args(flag("config.memory-accounting").then_some("--mem-accounting"))
         .args(multiplexed(view).then_some("--brick-mux"))
+}
+
+/// What a snapshot's brick is told that has the mark of another volume, and may lie where nothing can be written.
+fn with_other_mark(view: &View, volume: &Volume, path: &str) -> Vec<String> {
+    let mark = view.mark_of(volume);
+    if mark == volume.id {
+        return Vec::new();
+    }
+    vec![
+        format!("*-posix.volume-id={mark}"),
+        format!("{path}.volume-id={mark}"),
+        "*-posix.health-check-interval=0".to_owned(),
+        "*-changelog.changelog=off".to_owned(),
+    ]
 }
 
 /// Whether a live process is this brick's: launched for it, or multiplexed and holding it open.
@@ -195,6 +210,8 @@ pub fn companion(
     let others = view
         .volumes
         .values()
+        // Such a mark is told on the command line, for all bricks of a process.
+        .filter(|_| view.mark_of(volume) == volume.id)
         .filter(|other| other.id != volume.id && shared(other) == shared(volume))
         .filter(|other| agree(&other.options, &volume.options));
     in_volume(volume).or_else(|| others.into_iter().find_map(|other| in_volume(other)))

@@ -107,7 +107,7 @@ impl Supervisor {
         brick: &Brick,
         key: &BrickKey,
     ) -> Result<(), String> {
-        match self.host.check_volume_id(&brick.path, volume.id.0.as_bytes()).await {
+        match self.host.check_volume_id(&brick.path, view.mark_of(volume).0.as_bytes()).await {
             VolumeIdCheck::Ours => {}
             VolumeIdCheck::Missing(why) => {
                 return Err(format!("{why}. {}", lost_disk(volume, brick)));
@@ -123,7 +123,7 @@ impl Supervisor {
             None => {
                 self.refuse_served(brick, &pid_file).await?;
                 // A folder in memory may be there in its place, which a forced start has marked.
-                self.mount_brick(volume, brick).await?;
+                self.mount_brick(view, volume, brick).await?;
                 self.make_folder(&self.host.dirs().bricks_run(volume)).await?;
                 match self.attach_brick(view, volume, brick, &pid_file).await {
                     Some(running) => running,

@@ -7,7 +7,7 @@ use super::brick_work::lost_disk;
 use super::record::BrickKey;
 use super::supervisor::Supervisor;
 use crate::host::{Dirs, driver_of};
-use crate::model::{Brick, NodeId, UnownedBricks, Volume, VolumeName};
+use crate::model::{Brick, BrickMount, NodeId, UnownedBricks, Volume, VolumeName};
 use crate::store::View;
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
@@ -37,7 +37,7 @@ impl Supervisor {
         if volume.snapshot.is_none() {
             self.end_bricks_of_snapshot(volume, &bricks).await;
         }
-        let mount = |brick| self.mount_brick(volume, brick);
+        let mount = |brick| self.mount_brick(view, volume, brick);
         first_error(join_all(bricks.into_iter().map(mount)).await)
     }
 
@@ -54,8 +54,13 @@ impl Supervisor {
     }
 
     /// The brick is the volume's from then on, whose it was before.
-    pub(super) async fn mount_brick(&self, volume: &Volume, brick: &Brick) -> Result<(), String> {
-        if brick.mount.is_none() {
+    pub(super) async fn mount_brick(
+        &self,
+        view: &View,
+        volume: &Volume,
+        brick: &Brick,
+    ) -> Result<(), String> {
+        if brick.mount.as_ref().is_none_or(BrickMount::is_zfs) {
             return Ok(());
         }
         let mounted = match brick.own_mount() {
@@ -65,7 +70,8 @@ impl Supervisor {
             None => Err(format!("{} is not on the file system of its snapshot", brick.path)),
         };
         mounted.map_err(|why| format!("{why}. {}", lost_disk(volume, brick)))?;
-        let id = volume.id.0.as_bytes();
+        let mark = view.mark_of(volume);
+        let id = mark.0.as_bytes();
         if self.host.xattr(&brick.path, VOLUME_ID).await.is_ok_and(|known| known == id) {
             return Ok(());
         }

@@ -77,6 +77,13 @@ impl Operation for RestoreSnapshot {
             );
             return Err(refused(text, errno::VOLUME_RUNNING));
         }
+        if snapshot.is_on_zfs() {
+            return Err(Refusal::staged(format!(
+                "Snapshot {} lies on ZFS, and only the daemon of GlusterFS itself restores from there. It can be activated and \
+                 mounted, and its files copied.",
+                snapshot.name
+            )));
+        }
         check_bricks(cx, &snapshot.volume).await?;
         reply.set_str("snapuuid", snapshot.id.to_string());
         reply.set_str("volname", name.as_str());

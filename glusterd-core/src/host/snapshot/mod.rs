@@ -7,6 +7,7 @@
 mod btrfs;
 mod lvm;
 mod mounts;
+mod zfs;
 
 use super::Host;
 use crate::model::BrickMount;
@@ -70,7 +71,7 @@ pub trait SnapshotDriver: fmt::Debug + Send + Sync + 'static {
 
 /// In the order in which a brick is offered to them.
 pub(super) fn drivers() -> Vec<Arc<dyn SnapshotDriver>> {
-    vec![Arc::new(btrfs::Btrfs), Arc::new(lvm::ThinLvm)]
+    vec![Arc::new(btrfs::Btrfs), Arc::new(lvm::ThinLvm), Arc::new(zfs::Zfs)]
 }
 
 /// # Errors

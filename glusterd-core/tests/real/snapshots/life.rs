@@ -2,6 +2,7 @@
 
 use super::{SETTLE, copies, machine, mount, must, own_mounts};
 use crate::operators::finds;
+use crate::sandbox::is_release_11;
 use std::time::Duration;
 
 #[test]
@@ -128,6 +129,9 @@ fn snapshots_show_through_a_mount() {
     must(&machine, "mkdir /mnt/m/dir; echo one > /mnt/m/dir/file");
     machine.must("snapshot create s1 v no-timestamp");
     machine.must("snapshot activate s1");
+    // Stock's daemon of 11 starts no brick of a snapshot without the volume's mark, that of 10 none with it.
+    let marks = "getfattr -e hex -n trusted.glusterfs.volume-id /srv/b1/brick /run/gluster/snaps/*/brick1/brick | grep = | uniq | wc -l";
+    assert_eq!(must(&machine, marks).out, if is_release_11() { "1\n" } else { "2\n" });
     machine.must("volume set v features.uss enable");
     let shows = |text: &str| {
         let since = std::time::Instant::now();

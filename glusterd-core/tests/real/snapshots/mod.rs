@@ -4,6 +4,7 @@ mod killed;
 mod life;
 mod pool;
 mod struck;
+mod zfs;
 
 use super::sandbox::{Done, Kind, Sandbox};
 use std::path::Path;
