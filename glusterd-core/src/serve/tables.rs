@@ -115,7 +115,7 @@ mod tests {
             ("Gluster Portmap", 34_123_456, 60),
             ("Gluster Handshake", 14_398_633, 60),
             ("Gluster MGMT Handshake", 1_239_873, 60),
-            ("Built-in store join", 24_009_062, 9),
+            ("Built-in store join", 24_009_062, 10),
         ];
         check(&tcp(peers(), Some(cli()), portmap(), handshake(), join()), &stock);
         let operators = Arc::new(Named(ProgramId::OPERATORS, "Operators"));
