@@ -18,6 +18,7 @@ use crate::membership::{
     MemberClient, Members, OwnStore, PoolBootstrap, ServiceAdmin,
 };
 use crate::mirror::{Loaded, Mirror};
+use crate::model::VolumeName;
 use crate::ops::{
     BeforeChanges, Clients, Converger, Engine, LocalNode, Mailbox, Marks, NodeInfo, PoolNodes,
     Readers,
@@ -74,6 +75,8 @@ pub struct DaemonParts {
     pub health: Arc<HealthView>,
     /// What the files said at the start.
     files: Arc<View>,
+    /// Volumes in them that could not be read, each with the reason.
+    pub(super) unreadable: Arc<[(VolumeName, String)]>,
     bootstrap_state: Arc<BootstrapState>,
     /// Calls from other nodes' commands end here too.
     pub(super) local: Arc<LocalNode>,
@@ -106,7 +109,8 @@ impl DaemonParts {
             tracing::warn!(path = %damage.path.display(), reason = damage.reason, "unusable file");
         }
         let (reports, unread) = mpsc::channel(REPORTS_MAX);
-        let parts = DaemonParts::new(settings, &dependencies, mirror, &loaded.view, reports);
+        let mut parts = DaemonParts::new(settings, &dependencies, mirror, &loaded.view, reports);
+        parts.unreadable = loaded.unreadable.as_slice().into();
         let DaemonParts { store, local, .. } = &parts;
         let notes = local.marks.left_over().await;
         parts.takeover(identity, loaded, &settings.coordinator.url).begin().await;
@@ -162,6 +166,7 @@ impl DaemonParts {
         let certificates = security::certificates(settings, tls.is_some());
         let (processes, trends) = (supervisor.clone(), local.trends.clone());
         DaemonParts {
+            unreadable: Arc::default(),
             engine: Arc::new(engine(settings, nodes, &identity_files)),
             specs: Arc::new(specs(local.clone(), members.clone(), reports)),
             sampler: Sampler::new(store.clone(), host.clone(), processes, certificates, trends),

@@ -87,6 +87,7 @@ impl DaemonParts {
             health: self.health.clone(),
             clients,
             rollbacks,
+            unreadable: self.unreadable.clone(),
         };
         tokio::spawn(keep_registered(source, self.announced.subscribe()));
     }

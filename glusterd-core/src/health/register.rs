@@ -8,6 +8,7 @@ use super::report::{NodeReport, OwnState, report};
 use super::rollback::RollbackWatch;
 use super::sampler::Sampler;
 use crate::membership::OwnStore;
+use crate::model::VolumeName;
 use crate::store::Store;
 use crate::store::keys::REPORTS;
 use crate::supervise::Supervisor;
@@ -37,6 +38,8 @@ pub struct ReportSource {
     pub health: Arc<HealthView>,
     pub clients: Arc<ClientCounter>,
     pub rollbacks: Arc<RollbackWatch>,
+    /// As [`OwnState::unreadable`].
+    pub unreadable: Arc<[(VolumeName, String)]>,
 }
 
 impl ReportSource {
@@ -53,6 +56,7 @@ impl ReportSource {
             held: held.as_deref(),
             is_unreached: self.own_store.as_ref().is_some_and(|own| own.is_unreached()),
             set_back: &self.rollbacks.subscribe().borrow(),
+            unreadable: &self.unreadable,
             sample: &sample,
             clients: &self.clients.subscribe().borrow(),
         })

@@ -7,6 +7,7 @@ use super::clients::{ClientRange, ClientRanges};
 use super::mounts::DisconnectedMount;
 use super::sampler::NodeSample;
 use crate::host::BrickUsage;
+use crate::model::VolumeName;
 use crate::store::View;
 use crate::supervise::{BrickKey, DeadProcess, TroubledSession};
 use serde::{Deserialize, Serialize};
@@ -116,6 +117,11 @@ pub enum Symptom {
     },
     /// The node keeps the data of the built-in store, and the leader does not reach it.
     MasterUnreached,
+    /// The node's files have a volume that cannot be read, and that the pool lacks. `why` names what is wrong in them.
+    VolumeUnreadable {
+        volume: String,
+        why: String,
+    },
     /// Of a later build.
     #[serde(other)]
     Other,
@@ -135,6 +141,8 @@ pub struct OwnState<'a> {
     /// The leader of the built-in store does not reach it.
     pub is_unreached: bool,
     pub set_back: &'a BTreeSet<BrickKey>,
+    /// Volumes of another daemon whose files could not be read at the start, each with the reason.
+    pub unreadable: &'a [(VolumeName, String)],
     pub sample: &'a NodeSample,
     pub clients: &'a ClientRanges,
 }
@@ -150,6 +158,11 @@ pub fn report(own: OwnState<'_>) -> NodeReport {
         .extend(own.kept.iter().cloned().map(|(volume, why)| Symptom::VolumeKept { volume, why }));
     symptoms.extend(own.sample.disconnected_mounts.iter().cloned().map(Symptom::MountDisconnected));
     symptoms.extend(own.held.map(|why| Symptom::ChangesHeld { why: why.to_owned() }));
+    let left_out = own.unreadable.iter().filter(|(name, _)| !own.view.volumes.contains_key(name));
+    symptoms.extend(left_out.map(|(name, why)| Symptom::VolumeUnreadable {
+        volume: name.to_string(),
+        why: why.clone(),
+    }));
     symptoms.extend(own.is_unreached.then_some(Symptom::MasterUnreached));
     let away = own.sample.thin_arbiters_away.iter().cloned();
     symptoms.extend(away.map(|(volume, address)| Symptom::ThinArbiterAway { volume, address }));
@@ -269,6 +282,7 @@ mod tests {
             kept: &[],
             is_unreached: false,
             set_back: &BTreeSet::new(),
+            unreadable: &[],
             sample: &sample,
             clients: &clients,
         });

@@ -125,7 +125,7 @@ fn node_away(view: &View, peer: &Peer) -> Option<Finding> {
     let remedy = format!(
         "See whether the machine is up and start the daemon there: 'systemctl start glusterd'. If it \
          runs, 'glusterd coordinator status' there says why it does not reach the service; the daemon of GlusterFS itself \
-         never does. If {name} will not come \
+         never does. If it was installed anew with its former uuid: 'gluster peer probe {name}'. If {name} will not come \
          back, move its bricks ('gluster volume replace-brick') and take it out: 'gluster peer detach {name} force'"
     );
     Some(finding("node-away", severity, &name, reason, remedy))

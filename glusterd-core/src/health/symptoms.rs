@@ -57,6 +57,7 @@ pub(super) fn of_symptom(node: &str, symptom: &Symptom) -> Option<Finding> {
             finding("changes-held", Severity::Error, node, reason, remedy)
         }
         Symptom::MasterUnreached => master_unreached(node),
+        Symptom::VolumeUnreadable { volume, why } => volume_unreadable(node, volume, why),
         Symptom::Other => return None,
     })
 }
@@ -178,6 +179,17 @@ fn heal_grows(node: &str, volume: &str, brick: &str) -> Finding {
          {volume} force' starts them. If all run, /var/log/glusterfs/glustershd.log on {node} says what keeps the healing"
     );
     of_volume(volume, finding("heal-grows", Severity::Error, brick, reason, remedy))
+}
+
+fn volume_unreadable(node: &str, volume: &str, why: &str) -> Finding {
+    let reason =
+        format!("The pool lacks the volume {volume}, whose files on {node} cannot be read: {why}");
+    let remedy = format!(
+        "On {node}, mend the files in vols/{volume} below the working directory, or move that folder away if the volume is not needed; \
+         then restart glusterd there. Old releases wrote no 'uuid=' (of the brick's node) into the files of bricks. A new volume of \
+         that name would replace these files"
+    );
+    finding("volume-unreadable", Severity::Error, &format!("{volume} on {node}"), reason, remedy)
 }
 
 fn master_unreached(node: &str) -> Finding {

@@ -31,6 +31,8 @@ pub struct Loaded {
     pub written_names: BTreeMap<NodeId, u64>,
     /// Volumes that the files do not tell of, though nobody is known to have deleted them.
     pub lost: BTreeSet<VolumeName>,
+    /// Volumes of another daemon whose files cannot be read, each with the reason.
+    pub unreadable: Vec<(VolumeName, String)>,
     /// Volumes of which a former build has not noted what it wrote.
     pub without_note: BTreeSet<VolumeName>,
     /// A power cut has emptied the note of what this daemon wrote last.
@@ -116,6 +118,8 @@ impl Mirror {
         let changes = note.changes(&found);
         let (lost, without_note) = (note.lost(&found, &changes), note.without_state());
         let (damage, states) = (report.damage, found.volumes);
+        let foreign = found.damaged.difference(&note.own);
+        let unreadable = foreign.filter_map(|name| self.why_unreadable(name, &damage)).collect();
         let (is_note_lost, has_note) = (self.is_note_lost(), self.has_note());
         let written_names = note.names;
         Loaded {
@@ -126,10 +130,19 @@ impl Mirror {
             beside,
             written_names,
             lost,
+            unreadable,
             without_note,
             is_note_lost,
             has_note,
         }
+    }
+
+    /// `None` for a folder without `info`, as a deletion may leave.
+    fn why_unreadable(&self, name: &VolumeName, damage: &[Damage]) -> Option<(VolumeName, String)> {
+        let dir = self.folder(name);
+        let found =
+            damage.iter().find(|it| it.path == dir).filter(|_| dir.join("info").exists())?;
+        Some((name.clone(), found.reason.clone()))
     }
 
     fn load_peers(&self, view: &mut View, found: &mut Found, report: &mut Report) {
@@ -224,6 +237,7 @@ mod tests {
             damage: Vec::new(),
             changes: Changes::default(),
             lost: BTreeSet::new(),
+            unreadable: Vec::new(),
             without_note: BTreeSet::new(),
             is_note_lost: false,
             has_note: true,

@@ -145,7 +145,7 @@ pub fn volume(
         ..Volume::new(name.clone(), id, layout, Vec::new())
     };
     // Those of snapshots follow from the bricks.
-    let ignored = ["sub_count", "stripe_count", "tier-enabled", "parent_volname"];
+    let ignored = ["sub_count", "stripe_count", "tier-enabled", "caps", "parent_volname"];
     for key in ignored.into_iter().chain(SNAPSHOT_KEYS) {
         lines.take(key);
     }

@@ -2,6 +2,7 @@
 //! exchanged, and from etcd. Bricks and a mount notice nothing.
 
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::sandbox::{Kind, Sandbox, our_folder};
 
 const NODES: [usize; 3] = [1, 2, 3];
 
@@ -300,4 +301,25 @@ fn no_files_move_while_a_member_runs_stocks_daemon() {
     field.start(3);
     field.agree(&NODES).unwrap();
     field.must(1, add);
+}
+
+/// Old releases did not note a brick's node, and stock's daemon adds it only to volumes that it starts.
+#[test]
+fn a_volume_that_cannot_be_read_is_named_until_it_is_mended() {
+    let node = Sandbox::started(Kind::Stock);
+    node.must("volume create old node1:/srv/b/old force");
+    node.end("TERM");
+    let file = "/var/lib/glusterd/vols/old/bricks/node1:-srv-b-old";
+    assert_eq!(node.sh(&format!("sed -i /^uuid=/d {file}")).exit, 0);
+    let ours = format!("{}/glusterd", our_folder());
+    let start = || assert_eq!(node.sh(&format!("{ours} --pid-file=/run/glusterd.pid")).exit, 0);
+    let health = |node: &Sandbox| node.sh(&format!("{ours} health"));
+    start();
+    node.until("it is named", SETTLE, |node| health(node).out.contains("lacks the volume old"));
+    node.end("TERM");
+    let mend = format!("sed -n s/^UUID=/uuid=/p /var/lib/glusterd/glusterd.info >> {file}");
+    assert_eq!(node.sh(&mend).exit, 0);
+    start();
+    node.must("volume start old");
+    node.until("all is well", SETTLE, |node| health(node).exit == 0);
 }
