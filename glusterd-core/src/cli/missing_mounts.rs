@@ -1,7 +1,8 @@
 //! Mounts that have no connection to some bricks of their volume: files that move there are gone for them.
 //!
-//! Their server of volfiles may be dead, frozen or cut off, or a firewall is in the way. No daemon sees all of that, so the bricks
-//! are asked who is connected. Stock's daemon does not look.
+//! A member that seems to be off may be frozen or cut off, and its clients stay with it and hear of no new brick. So while a member
+//! is away the bricks are asked who is connected. At other times they are not: a mount of a folder reaches a new brick only after
+//! the rebalance, and behind NAT one machine may count as two. Stock's daemon never looks.
 
 use crate::health::MountsByBrick;
 use crate::model::{Brick, NodeId, Refusal, Volume};
@@ -27,12 +28,14 @@ struct MissedSet<'a> {
 /// `after`: the volume with the marks of the bricks that are to leave, to which no file moves. `way_around`: a sentence, or nothing.
 ///
 /// # Errors
-/// Some machines with mounts reach no brick of a set, for 15 seconds.
+/// A member is away, and some machines with mounts reach no brick of a set, for 15 seconds.
 pub async fn refuse_missing_mounts(
     cx: &PlanContext<'_>,
     after: &Volume,
     way_around: &str,
 ) -> Result<(), Refusal> {
+    let away = cx.view.others().find(|peer| !cx.view.alive.contains(&peer.id));
+    let Some(away) = away.and_then(|peer| peer.hostnames.first()) else { return Ok(()) };
     let has_brick = |node: &NodeId| after.bricks.iter().any(|brick| brick.node == *node);
     let mut nodes: Vec<NodeId> = cx.alive().into_iter().filter(has_brick).collect();
     let (name, begun) = (&after.name, Instant::now());
@@ -47,9 +50,10 @@ pub async fn refuse_missing_mounts(
         };
         if begun.elapsed() >= CONNECT_TIME {
             return Err(Refusal::staged(format!(
-                "Mounts of {name} on {} have no connection to the brick {}, and would not see the files that move there. \
-                 Either a firewall is in the way, or they have not heard of the brick, since their server of volfiles is away: \
-                 then mount anew there. 'gluster volume status {name} clients' shows who is connected.{way_around}",
+                "Mounts of {name} on {} seem to have no connection to the brick {}, and would not see the files that move there. They \
+                 may get their volfiles from {away}, which is away: bring glusterd back there, or mount from another node. A mount of a \
+                 folder needs 'gluster volume rebalance {name} fix-layout start' instead. 'gluster volume status {name} clients' shows \
+                 who is connected.{way_around}",
                 machines.join(", "),
                 first_brick.spec()
             )));

@@ -160,7 +160,7 @@ impl Operation for Defrag {
                 self.check_start(volume)?;
                 // Files that move to bricks which a client does not know are lost from its sight.
                 let _late_at_worst = cx.ask_here(AwaitClients).await;
-                if command != START_FORCE {
+                if command != START_FORCE && kind == TaskKind::Rebalance {
                     refuse_missing_mounts(cx, volume, " 'start force' goes on without them.")
                         .await?;
                 }

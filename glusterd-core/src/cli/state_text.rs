@@ -418,6 +418,7 @@ mod tests {
             id: Uuid::from_u128(8),
             description: Some("before".into()),
             created_ms: 1_700_000_000_000,
+            tells_parent_id: false,
             volume: Arc::new(taken),
         };
         let mut view = sample::with_other(View::alone(ME));

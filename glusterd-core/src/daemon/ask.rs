@@ -25,13 +25,18 @@ impl RunningDaemon {
     /// `None`: none runs, or GlusterFS's own.
     ///
     /// # Errors
-    /// It cannot be asked, for want of permission for example.
+    /// It cannot be asked, for want of permission for example, or does not answer.
     pub async fn find(settings: &Settings) -> anyhow::Result<Option<RunningDaemon>> {
         let socket = Endpoint::Unix(settings.sockfile.clone());
         match Client::connect(&socket, CONNECT_TIMEOUT).await {
             Ok(client) => {
                 let asked =
                     client.call(ProgramId::JOIN, JoinProc::NULL.0, b"", ANSWER_TIMEOUT).await;
+                ensure!(
+                    !matches!(asked, Err(CallError::TimedOut(_))),
+                    "glusterd runs here and has not answered for a minute. It may be stopped by a signal, or wait for a disk: \
+                     'ps -C glusterd -o stat,wchan' shows T or D then"
+                );
                 let is_stock =
                     matches!(asked, Err(CallError::Refused(Outcome::ProgramUnavailable)));
                 Ok((!is_stock).then_some(RunningDaemon(client)))

@@ -22,8 +22,9 @@ const ROUNDS: usize = 3;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// `GF_CLI_STATUS_CLIENTS`.
 const CLIENTS: u32 = 2;
-/// What mounts and programs with the library call themselves; the pool's own daemons have other names.
-const MOUNTS: [&str; 2] = ["fuse", "gfapi"];
+/// What mounts and programs with the library call themselves; the pool's own daemons have other names. The third is a
+/// mount that was made without `mount.glusterfs`.
+const MOUNTS: [&str; 3] = ["fuse", "gfapi", "unknown"];
 
 /// Machines with mounts, at a brick, during the last rounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

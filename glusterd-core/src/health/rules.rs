@@ -167,7 +167,8 @@ fn mount_lacks(volume: &str, brick: &str, machines: u32) -> Finding {
     let remedy = format!(
         "'gluster volume status {volume} clients' names who is connected to which brick; those that are \
          missing at {brick} have to reach its host and port, then they connect by themselves. If they do \
-         reach it, they have not heard of the brick, since their server of volfiles is away or cut off: mount anew there"
+         reach it, they have not heard of the brick, since their server of volfiles is away or cut off: mount anew there. A mount of \
+         a folder connects after 'gluster volume rebalance {volume} fix-layout start'"
     );
     of_volume(volume, finding("client-lacks-brick", Severity::Warning, brick, reason, remedy))
 }

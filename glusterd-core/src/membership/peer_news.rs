@@ -16,7 +16,7 @@ pub async fn tell_of_peers(store: Arc<Store>, host: Arc<dyn Host>) {
     loop {
         let view = views.borrow_and_update().view.clone();
         for event in told.take_in(&view) {
-            log(&event);
+            log(&event, &view);
             host.tell_operators(&event);
         }
         if views.changed().await.is_err() {
@@ -67,8 +67,13 @@ impl Told {
     }
 }
 
-fn log(event: &OperatorEvent) {
+fn log(event: &OperatorEvent, view: &View) {
     match event {
+        OperatorEvent::PeerConnected { host, node } if !view.alive.contains(node) => {
+            tracing::info!(
+                "Peer <{host}> (<{node}>) has no session, and answers at its port: it counts for server quorum."
+            )
+        }
         OperatorEvent::PeerConnected { host, node } => {
             tracing::info!("Peer <{host}> (<{node}>) is connected.");
         }

@@ -3,7 +3,7 @@
 
 use super::join_responder::JoinResponder;
 use super::own_store::OwnStore;
-use super::visit::visits_of;
+use super::visit::visits;
 use crate::model::NodeId;
 use crate::rpc::join::LookReq;
 use futures_util::future::join_all;
@@ -27,7 +27,8 @@ impl JoinResponder {
     ) -> Result<(), String> {
         let invited: BTreeSet<String> =
             own.authorities_in(invitation).map_err(|error| error.to_string())?;
-        let found = visits_of(&self.host, &self.calling_end, &self.files, |_| true).await;
+        // A peer without a quorum, which is the usual state now, takes seconds to answer.
+        let found = visits(&self.host, &self.calling_end, &self.files).await;
         let opinions = found.iter().map(async |found| {
             let known = found.remote.as_ref()?.authorities(self.files.me).await;
             (!known.is_empty() && !invited.is_subset(&known)).then_some(found.peer.name.as_str())

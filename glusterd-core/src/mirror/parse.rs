@@ -6,7 +6,7 @@
 //! Facts: glusterd-store.c:2700-3200 (info), 2400-2650 (bricks), 2057-2200 (glusterd.info) (v10.3).
 
 use super::replication::session;
-use super::text::{OP_REBALANCE, OP_REMOVE_BRICK, SNAPSHOT_KEYS, logical_volume};
+use super::text::{OP_REBALANCE, OP_REMOVE_BRICK, OWN_ID, SNAPSHOT_KEYS, logical_volume};
 use crate::model::{
     Brick, BrickMount, Counts, Credentials, DefragStatus, Global, Kind, Layout, NodeId,
     OP_VERSION_MAX, OP_VERSION_MIN, OptionList, Peer, PeerState, Progress, SnapshotName,
@@ -226,11 +226,13 @@ pub fn snapshot(
     }
     let parent = Lines::of(volume_info)?.known("parent_volname", VolumeName::parse)?;
     volume.snapshot = Some(SnapshotOf { snapshot: name.clone(), parent });
+    let is_of_11 = volume.bricks.iter().flat_map(|it| &it.mount).any(|it| !it.origin.is_empty());
     Ok(Some(VolumeSnapshot {
         name: name.clone(),
         id: lines.known("snap-id", |id| Uuid::try_parse(id).ok())?,
         description: lines.take("desc").map(str::to_owned),
         created_ms: lines.number::<u64>("time-stamp")?.saturating_mul(1000),
+        tells_parent_id: is_of_11 && lines.take(OWN_ID).is_none(),
         volume: Arc::new(volume),
     }))
 }

@@ -83,7 +83,7 @@ impl Mirror {
         report: &mut Report,
     ) {
         let dir = self.snapshot_folder(&snapshot.name);
-        self.put(&dir.join("info"), &text::snapshot(snapshot), report);
+        self.put(&dir.join("info"), &text::snapshot(snapshot, view.release), report);
         // Nobody has to hear of new volfiles: whoever uses them comes with the bricks.
         let mut own = Report::default();
         self.volume(view, &snapshot.volume, observed, &mut own);
@@ -142,6 +142,7 @@ mod tests {
             id: Uuid::from_u128(7),
             description: Some("before".into()),
             created_ms: 1_700_000_000_000,
+            tells_parent_id: false,
             volume: Arc::new(volume),
         };
         let mut view = sample::view(vec![sample::volume("v", &["/b"])]);

@@ -102,14 +102,20 @@ pub fn info_of(volume: &Volume, op_version: u32, release: Release) -> String {
     out
 }
 
+/// In `snaps/S/info` under release 11, of a snapshot without [`VolumeSnapshot::tells_parent_id`]. Stock passes over the line.
+pub(super) const OWN_ID: &str = "tells-own-id";
+
 /// `snaps/S/info`, of a snapshot that is whole.
-pub fn snapshot(snapshot: &VolumeSnapshot) -> String {
+pub fn snapshot(snapshot: &VolumeSnapshot, release: Release) -> String {
     const IN_USE: u32 = 2;
     let mut out = format!("snap-id={}\nstatus={IN_USE}\nsnap-restored=0\n", snapshot.id);
     if let Some(text) = &snapshot.description {
         let _ = writeln!(out, "desc={}", text.replace(['\n', '\r'], " "));
     }
     let _ = writeln!(out, "time-stamp={}", snapshot.created_ms / 1000);
+    if release.notes_snapshot_origins() && !snapshot.tells_parent_id {
+        let _ = writeln!(out, "{OWN_ID}=1");
+    }
     out
 }
 

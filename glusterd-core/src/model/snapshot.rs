@@ -19,6 +19,10 @@ pub struct VolumeSnapshot {
     pub description: Option<String>,
     /// Since 1970.
     pub created_ms: u64,
+    /// Whether its bricks tell clients the parent's id, as under stock's daemon of 11, and not their own. All have to tell the
+    /// same one, whatever release and daemon has started them: clients drop the others (decision 0133).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub tells_parent_id: bool,
     /// Its name is its id, in hexadecimal without hyphens.
     #[serde(serialize_with = "write_volume", deserialize_with = "read_volume")]
     pub volume: Arc<Volume>,

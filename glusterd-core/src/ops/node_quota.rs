@@ -317,6 +317,8 @@ async fn crawl_brick(
     let readdirp = if enabled { "--use-readdirp=yes" } else { "--use-readdirp=no" };
     let client = Command::new(GLUSTERFS)
         .args(["-s", server, "--volfile-id", &id, readdirp, "--client-pid", CRAWL_CLIENT])
+        // It reaches one brick alone, and must not count as a mount that lacks the others.
+        .args(["--process-name", "quota-crawl"])
         .args(server_port())
         .args(["-l", &format!("{logs}/{stem}.log"), &mount]);
     let exit = host.run(&client, MOUNT_BOUND).await?;

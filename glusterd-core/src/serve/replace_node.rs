@@ -210,8 +210,14 @@ mod tests {
         let mut view = with_other(view(vec![copied.clone()]));
         let name = SnapshotName::parse("s").unwrap();
         let (id, volume) = (uuid::Uuid::nil(), Arc::new(copied));
-        let snapshot =
-            VolumeSnapshot { name: name.clone(), id, description: None, created_ms: 0, volume };
+        let snapshot = VolumeSnapshot {
+            name: name.clone(),
+            id,
+            description: None,
+            created_ms: 0,
+            tells_parent_id: false,
+            volume,
+        };
         Arc::make_mut(&mut view.snapshots).insert(name, Arc::new(snapshot));
         let plan = plan(&view, "other", "new").unwrap();
         let words: Vec<&str> = plan.steps.iter().map(|step| &*step.words).collect();

@@ -91,7 +91,14 @@ mod tests {
         let parent = VolumeName::parse("v").unwrap();
         let snapshot = Some(SnapshotOf { snapshot: name.clone(), parent });
         let volume = Arc::new(Volume { snapshot, ..volume("a", &[1, 2]) });
-        VolumeSnapshot { name, id: Uuid::from_u128(7), description: None, created_ms: 0, volume }
+        VolumeSnapshot {
+            name,
+            id: Uuid::from_u128(7),
+            description: None,
+            created_ms: 0,
+            tells_parent_id: false,
+            volume,
+        }
     }
 
     /// A pool with volume `c` on bricks 3 and 4, and snapshot `s` with bricks 1 and 2. `want`: what is left

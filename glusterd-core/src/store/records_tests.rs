@@ -93,6 +93,7 @@ fn other_daemons_read_the_same_texts() {
         id,
         description,
         created_ms: 1_700_000_000_123,
+        tells_parent_id: false,
         volume: Arc::new(full.clone()),
     };
     let unowned =
@@ -137,6 +138,13 @@ fn odd_values_are_errors() {
     }
     let volume = Arc::new(Volume { snapshot: None, ..volume() });
     let (name, id) = (SnapshotName::parse("s").unwrap(), Uuid::nil());
-    let of_no_snapshot = VolumeSnapshot { name, id, description: None, created_ms: 0, volume };
+    let of_no_snapshot = VolumeSnapshot {
+        name,
+        id,
+        description: None,
+        created_ms: 0,
+        tells_parent_id: false,
+        volume,
+    };
     assert!(decode::<VolumeSnapshot>(&encode(&of_no_snapshot)).is_err());
 }

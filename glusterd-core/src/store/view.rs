@@ -95,6 +95,13 @@ impl View {
         taken.and_then(|of| self.volumes.get(&of.parent)).map_or(volume.id, |parent| parent.id)
     }
 
+    /// The id that the volume's bricks tell their clients, on all nodes.
+    pub fn told_id_of(&self, volume: &Volume) -> VolumeId {
+        let snapshot = volume.snapshot.as_ref().and_then(|of| self.snapshots.get(&of.snapshot));
+        let parent = snapshot.filter(|it| it.tells_parent_id).map(|it| it.parent());
+        parent.and_then(|name| self.volumes.get(name)).map_or(volume.id, |parent| parent.id)
+    }
+
     pub fn snapshot_volumes(&self) -> impl Iterator<Item = &Arc<Volume>> {
         self.snapshots.values().map(|snapshot| &snapshot.volume)
     }

@@ -118,7 +118,7 @@ pub fn command(
         .args(["--brick-name", path, "-l", &dirs.brick_log(path)])
         .xlator_options([format!("*-posix.glusterd-uuid={me}")])
         .args(["--process-name", "brick"])
-        .xlator_options(with_other_mark(view, volume, path))
+        .xlator_options(with_parent_id(view, volume, path))
         .args(cx.localtime())
         .args(["--brick-port", &port.to_string()])
         .args(flag("config.global-threading").then_some("--global-threading"))
@@ -131,18 +131,18 @@ pub fn command(
         .args(multiplexed(view).then_some("--brick-mux"))
 }
 
-/// What a snapshot's brick is told that has the mark of another volume, and may lie where nothing can be written.
-fn with_other_mark(view: &View, volume: &Volume, path: &str) -> Vec<String> {
-    let mark = view.mark_of(volume);
-    if mark == volume.id {
-        return Vec::new();
+/// For a snapshot's brick that goes by its parent's id. With that mark it may lie where nothing can be written.
+fn with_parent_id(view: &View, volume: &Volume, path: &str) -> Vec<String> {
+    let (mark, told) = (view.mark_of(volume), view.told_id_of(volume));
+    let mut options = Vec::new();
+    if mark != volume.id {
+        options.push(format!("*-posix.volume-id={mark}"));
+        options.extend(
+            ["*-posix.health-check-interval=0", "*-changelog.changelog=off"].map(String::from),
+        );
     }
-    vec![
-        format!("*-posix.volume-id={mark}"),
-        format!("{path}.volume-id={mark}"),
-        "*-posix.health-check-interval=0".to_owned(),
-        "*-changelog.changelog=off".to_owned(),
-    ]
+    options.extend((told != volume.id).then(|| format!("{path}.volume-id={told}")));
+    options
 }
 
 /// Whether a live process is this brick's: launched for it, or multiplexed and holding it open.
@@ -191,7 +191,8 @@ pub fn companion(
     path: &str,
     records: &BrickRecords,
 ) -> Option<(BrickKey, Running)> {
-    if !multiplexed(view) {
+    // Another id for clients is told on the command line, for that brick alone.
+    if !multiplexed(view) || view.told_id_of(volume) != volume.id {
         return None;
     }
     let limit = mux_limit(view);
@@ -210,7 +211,7 @@ pub fn companion(
     let others = view
         .volumes
         .values()
-        // Such a mark is told on the command line, for all bricks of a process.
+        // Another mark is told on the command line, for all bricks of a process.
         .filter(|_| view.mark_of(volume) == volume.id)
         .filter(|other| other.id != volume.id && shared(other) == shared(volume))
         .filter(|other| agree(&other.options, &volume.options));

@@ -48,6 +48,7 @@ pub fn snapshot(text: &str, parent: &str) -> VolumeSnapshot {
         id: Uuid::nil(),
         description: None,
         created_ms: 0,
+        tells_parent_id: false,
         volume: Arc::new(Volume { snapshot: Some(of), ..volume("a", &[]) }),
     }
 }

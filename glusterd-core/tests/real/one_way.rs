@@ -1,6 +1,7 @@
 //! Firewalls that are closed one way, or towards the coordination service alone: a node runs and serves, and hears of no change.
 
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::sandbox::{Kind, Sandbox};
 
 fn leader(field: &Field) -> usize {
     let status = field.node(2).sh("glusterd coordinator status").out;
@@ -64,7 +65,10 @@ fn no_file_moves_to_a_brick_that_a_mount_has_not_heard_of() {
     field.must(1, "volume create v node1:/srv/b/v force");
     field.must(1, "volume start v");
     let mount = |server: &str| {
-        assert_eq!(field.client.sh(&format!("mount -t glusterfs {server}:/v /mnt/m")).exit, 0);
+        assert_eq!(
+            field.client.sh(&format!("glusterfs -s {server} --volfile-id v /mnt/m")).exit,
+            0
+        );
     };
     let readable = || field.client.sh("cat /mnt/m/f* | wc -l").out;
     mount("node3");
@@ -75,7 +79,7 @@ fn no_file_moves_to_a_brick_that_a_mount_has_not_heard_of() {
     let lines = ["volume rebalance v start", "volume remove-brick v node1:/srv/b/v start"];
     for line in lines {
         let refused = field.gluster(1, line);
-        let is_named = refused.err.contains("have no connection to the brick node2:/srv/b/v");
+        let is_named = refused.err.contains("no connection to the brick node2:/srv/b/v");
         assert!(refused.exit != 0 && is_named, "{refused:?}");
     }
     assert_eq!(readable(), "40\n");
@@ -86,4 +90,16 @@ fn no_file_moves_to_a_brick_that_a_mount_has_not_heard_of() {
         field.gluster(1, "volume remove-brick v node1:/srv/b/v status").out.contains("completed")
     });
     assert_eq!(readable(), "40\n");
+}
+
+/// The new brick turns such a mount away until the rebalance has made its folder.
+#[test]
+fn a_mount_of_a_folder_holds_up_no_rebalance() {
+    let node = Sandbox::started(Kind::Ours);
+    node.must("volume create v node1:/srv/b/one force");
+    node.must("volume start v");
+    let mounts = "mount -t glusterfs node1:/v /mnt/m && mkdir /mnt/m/sub && umount /mnt/m && mount -t glusterfs node1:/v/sub /mnt/m";
+    assert_eq!(node.sh(mounts).exit, 0);
+    node.must("volume add-brick v node1:/srv/b/two force");
+    node.must("volume rebalance v start");
 }

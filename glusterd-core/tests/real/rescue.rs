@@ -334,7 +334,8 @@ fn a_member_without_its_store_follows_no_stranger_while_another_member_runs() {
     assert_eq!(field.node(4).sh(&stranger).exit, 0);
     field.start(4);
     field.must(4, "volume create own node4:/srv/b/own force");
-    field.start(3);
+    field.node(1).end("TERM");
+    field.each(&[1, 3], |node| field.start(node));
     let refused = field.gluster(4, "peer probe node3");
     assert!(refused.exit != 0 && refused.err.contains("another store, says node1"), "{refused:?}");
     assert!(!field.gluster(4, "volume list").out.contains("v\n"));

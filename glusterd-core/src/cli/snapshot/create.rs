@@ -7,8 +7,8 @@ use super::taking::{BrickRefusals, Writers, plan, take};
 use crate::cli::common::CommandArgs;
 use crate::host::OperatorEvent;
 use crate::model::{
-    Credentials, Refusal, ReplicationState, SnapshotName, SnapshotOf, Status, Volume, VolumeId,
-    VolumeName, VolumeSnapshot, errno,
+    Credentials, OP_VERSION_11, Refusal, ReplicationState, SnapshotName, SnapshotOf, Status,
+    Volume, VolumeId, VolumeName, VolumeSnapshot, errno,
 };
 use crate::ops::{Access, Commit, Operation, PlanContext, TellTime};
 use crate::rpc::Dict;
@@ -215,6 +215,7 @@ impl Operation for CreateSnapshot {
             id: cx.fresh[0],
             description: self.description.clone(),
             created_ms: (now * 1000).max(last + 1),
+            tells_parent_id: view.op_version() >= OP_VERSION_11,
             volume: Arc::new(Volume { bricks: new.bricks, ..copy }),
         };
         fill_in(reply, view, &snapshot);
@@ -254,7 +255,14 @@ mod tests {
             let parent = VolumeName::parse("v").unwrap();
             let of = Some(SnapshotOf { snapshot: name.clone(), parent });
             let volume = Arc::new(Volume { snapshot: of, status, ..volume("a", &["/a"]) });
-            VolumeSnapshot { name, id: uuid::Uuid::nil(), description: None, created_ms: 1, volume }
+            VolumeSnapshot {
+                name,
+                id: uuid::Uuid::nil(),
+                description: None,
+                created_ms: 1,
+                tells_parent_id: false,
+                volume,
+            }
         };
         // A limit of four, of which 90 % are three.
         let check = |taken: usize, deletes: &str, status, want: &[&str]| {

@@ -128,8 +128,14 @@ mod tests {
             let snapshot = Some(SnapshotOf { snapshot: name.clone(), parent });
             let copy = Arc::new(Volume { snapshot, ..of("copy", taken) });
             let id = uuid::Uuid::nil();
-            let snapshot =
-                VolumeSnapshot { name, id, description: None, created_ms: 1, volume: copy };
+            let snapshot = VolumeSnapshot {
+                name,
+                id,
+                description: None,
+                created_ms: 1,
+                tells_parent_id: false,
+                volume: copy,
+            };
             let mut view = sample::with_global(sample::view(vec![volume]), "nfs-ganesha", switch);
             Arc::make_mut(&mut view.snapshots).insert(snapshot.name.clone(), Arc::new(snapshot));
             let space = BrickSpace { path: "/b".into(), group: "g".into(), used: None, size: None };

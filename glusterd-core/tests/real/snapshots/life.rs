@@ -1,8 +1,8 @@
 //! One machine: every command, its texts, and what is left.
 
-use super::{SETTLE, copies, machine, mount, must, own_mounts};
+use super::{SETTLE, copies, machine, make_bricks, mount, must, own_mounts};
 use crate::operators::finds;
-use crate::sandbox::is_release_11;
+use crate::sandbox::{Kind, Sandbox, is_release_11};
 use std::time::Duration;
 
 #[test]
@@ -159,6 +159,23 @@ fn snapshots_show_through_a_mount() {
     machine.until("the early client", super::SETTLE, |machine| {
         machine.sh("cat /mnt/early/dir/file").out == "one\n"
     });
+}
+
+/// Clients drop a brick that tells another volume id than the first one, and show the files of the others without a word.
+#[test]
+fn a_snapshot_shows_the_files_of_all_bricks_that_could_share_a_process() {
+    let machine = Sandbox::new(Kind::Ours);
+    make_bricks(&machine);
+    machine.start();
+    machine.must("volume set all cluster.brick-multiplex on");
+    machine.must("volume create v node1:/srv/b{1,2,3}/brick force");
+    machine.must("volume start v");
+    mount(&machine, "v");
+    must(&machine, "touch /mnt/m/f{1..30}; umount /mnt/m");
+    machine.must("snapshot create s v no-timestamp");
+    machine.must("snapshot activate s");
+    mount(&machine, "snaps/s/v");
+    machine.until("all files", SETTLE, |machine| machine.sh("ls /mnt/m | wc -l").out == "30\n");
 }
 
 /// Taken by whoever leads, within a minute; a second one has to wait for the next hour. One that cannot be taken is
