@@ -10,6 +10,7 @@ use crate::store::keys::{HEALTH, rollback_counters};
 use crate::store::{Freshness, Store, View};
 use crate::supervise::{BrickKey, Supervisor};
 use coord_api::{CoordinatorExt, ReadOpts, Session, SpaceKind, Txn};
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -83,12 +84,12 @@ impl PendingIo {
         call: impl Future<Output = io::Result<Vec<u8>>> + Send + 'static,
     ) -> io::Result<Vec<u8>> {
         self.0.retain(|_, earlier| !earlier.is_finished());
-        if !self.0.contains_key(&brick) {
+        if let Entry::Vacant(free) = self.0.entry(brick) {
             let mut call = tokio::spawn(call);
             if let Ok(ended) = timeout(DISK_TIMEOUT, &mut call).await {
                 return ended?;
             }
-            self.0.insert(brick, call);
+            free.insert(call);
         }
         Err(io::ErrorKind::TimedOut.into())
     }
