@@ -69,13 +69,13 @@ impl Told {
 
 fn log(event: &OperatorEvent, view: &View) {
     match event {
-        OperatorEvent::PeerConnected { host, node } if !view.alive.contains(node) => {
-            tracing::info!(
-                "Peer <{host}> (<{node}>) has no session, and answers at its port: it counts for server quorum."
-            )
-        }
         OperatorEvent::PeerConnected { host, node } => {
             tracing::info!("Peer <{host}> (<{node}>) is connected.");
+            if !view.alive.contains(node) {
+                tracing::info!(
+                    "{host} answers at its port and has no session yet: 'peer status' waits for that"
+                );
+            }
         }
         OperatorEvent::PeerDisconnected { host, node, state } => tracing::warn!(
             "Peer <{host}> (<{node}>), in state <{state}>, has disconnected from glusterd."
