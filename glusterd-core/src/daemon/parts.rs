@@ -75,7 +75,7 @@ pub struct DaemonParts {
     pub health: Arc<HealthView>,
     /// What the files said at the start.
     files: Arc<View>,
-    /// Volumes in them that could not be read, each with the reason.
+    /// Volumes whose files could not be read at the start, each with the reason.
     pub(super) unreadable: Arc<[(VolumeName, String)]>,
     bootstrap_state: Arc<BootstrapState>,
     /// Calls from other nodes' commands end here too.

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 /// A daemon that has just started may need that long to know its own pool.
 const READY: Duration = Duration::from_secs(5);
 
-/// Of a name in the DNS.
+/// The longest name that the DNS allows.
 const HOST_BYTES_MAX: usize = 255;
 
 pub(super) const NOT_BUILT_IN: &str = "the coordination service is not the built-in store";

@@ -46,7 +46,7 @@ pub trait OwnStore: fmt::Debug + Send + Sync + 'static {
     /// The certificates of the authorities that this node trusts, as texts; none if it has always been alone.
     fn authorities(&self) -> BTreeSet<String>;
 
-    /// The same, of a node that follows the invitation.
+    /// The certificates of the authorities that a node would trust after following the invitation, as texts.
     ///
     /// # Errors
     /// It is no invitation.

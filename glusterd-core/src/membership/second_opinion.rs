@@ -1,5 +1,5 @@
 //! A member that has lost its store knows its peers by their addresses alone, and somebody may have taken that of one which is
-//! away. So it follows no invitation that a running peer does not know to be from their store.
+//! away. So it follows no invitation from another store than the one in which a running peer has it as a member.
 
 use super::join_responder::JoinResponder;
 use super::own_store::OwnStore;

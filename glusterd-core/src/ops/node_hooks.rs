@@ -21,7 +21,7 @@ pub(super) struct PreHooksRun {
 }
 
 impl PoolNodes {
-    /// Runs them unless `done` has the same ones. For other than [`AWAITED_EVENTS`] the other nodes are asked only if this one has
+    /// Runs the `pre` scripts unless `done` has the same ones. For other than [`AWAITED_EVENTS`] the other nodes are asked only if this one has
     /// such scripts: sites install theirs on all nodes.
     pub(super) async fn pre_hooks(
         &self,

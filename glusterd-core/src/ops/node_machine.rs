@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl LocalNode {
-    /// Those of another member, asked without the coordination service. `None`: it does not answer.
+    /// Asks another member's daemon for its [`MachineFacts`], without the coordination service. `None`: it does not answer.
     pub(super) async fn facts_of(&self, node: NodeId, until: Instant) -> Option<MachineFacts> {
         self.ask_directly(node, &NodeRequest::GetMachine, until).await.read().ok()
     }
