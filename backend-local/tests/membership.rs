@@ -3,7 +3,10 @@
 mod memberships;
 
 use backend_local::StoreMembership;
-use coord_api::{ErrorKind, Health, Prefix, SpaceKind, Txn, WatchEvent, WatchOpts};
+use coord_api::{
+    CarriedRecords, CoordinatorExt, ErrorKind, Health, Prefix, ReadOpts, SpaceKind, Txn,
+    WatchEvent, WatchOpts,
+};
 use futures_util::StreamExt;
 use memberships::{
     SOON, carried, config, free_port, invited, key, masters, members, opened, put, space, value,
@@ -14,7 +17,7 @@ use std::time::{Duration, Instant};
 async fn leaves(membership: &StoreMembership, n: u8, remaining: &StoreMembership) {
     let deadline = Instant::now() + SOON;
     loop {
-        let leaving = membership.leave(carried(&format!("n{n}")));
+        let leaving = membership.leave(carried(membership, &format!("n{n}")));
         match tokio::time::timeout(SOON, leaving).await.expect("an answer in time") {
             Ok(left) => {
                 assert!(left, "it was not alone");
@@ -51,7 +54,8 @@ async fn a_life_in_a_pool_and_out_of_it() {
     // Not if there is something to lose.
     put(&two, "n2.volume").await;
     let text = memberships[0].invite("127.1.2.1", "n2", &request).await.unwrap();
-    let refused = memberships[1].join(&text, "127.1.2.2", carried("n2")).await.unwrap_err();
+    let refused =
+        memberships[1].join(&text, "127.1.2.2", carried(&memberships[1], "n2")).await.unwrap_err();
     assert_eq!(refused.kind, ErrorKind::PermissionDenied, "{refused}");
     assert!(value(&two, "n2.volume").await.is_some(), "it is where it was");
     two.txn(Txn::new().delete(&key("n2.volume"))).await.unwrap();
@@ -97,7 +101,7 @@ async fn a_life_in_a_pool_and_out_of_it() {
     leaves(&first, 1, &second).await;
     assert!(value(&first.handle(), "shared").await.is_none());
     assert_eq!(value(&first.handle(), "n1.own").await.as_deref(), Some(&b"kept"[..]));
-    assert!(!first.leave(carried("n1")).await.unwrap(), "it is alone");
+    assert!(!first.leave(carried(&first, "n1")).await.unwrap(), "it is alone");
     members(&second, 2).await;
     masters(&second, 1).await;
     leaves(&second, 2, &third).await;
@@ -161,7 +165,7 @@ async fn an_invitation_that_no_master_stands_for_changes_nothing() {
     let text = host.invite("127.1.2.1", "n2", &guest.request().unwrap()).await.unwrap();
     host.shut_down().await;
     let listener = std::net::TcpListener::bind(("127.1.2.1", port)).unwrap();
-    let refused = guest.join(&text, "elsewhere", carried("n2")).await.unwrap_err();
+    let refused = guest.join(&text, "elsewhere", carried(&guest, "n2")).await.unwrap_err();
     assert_eq!(refused.kind, ErrorKind::Unavailable, "{refused}");
     drop(listener);
     assert!(value(&guest.handle(), "n2.own").await.is_some() && !guest.is_guest());
@@ -195,4 +199,31 @@ async fn a_pool_that_never_answers_can_be_left() {
     // With another key, and where the next pool's nodes reach it.
     let host = opened(&one).await;
     invited(&host, &guest, 2).await;
+}
+
+/// Whoever invites can hold the node up between its decision and its going.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_does_not_leave_what_it_has_got_since_it_decided_to() {
+    let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
+    let pool = opened(&config(dir.path(), 1, port)).await;
+    let node = opened(&config(dir.path(), 2, port)).await;
+    let stranger = opened(&config(dir.path(), 3, port)).await;
+    let invitation = stranger.invite("127.1.2.3", "n2", &node.request().unwrap()).await.unwrap();
+    let stays = async |carried: CarriedRecords| {
+        let joined = node.join(&invitation, "127.1.2.2", carried.clone()).await;
+        for refused in [joined.unwrap_err(), node.leave(carried).await.unwrap_err()] {
+            assert!(refused.to_string().contains("another pool meanwhile"), "{refused}");
+        }
+        assert!(pool.knows_key_of("n2").await.unwrap());
+        assert!(value(&node.handle(), "n2.own").await.is_some());
+    };
+    let before_it_came = carried(&node, "n2");
+    invited(&pool, &node, 2).await;
+    stays(before_it_came).await;
+
+    let own = node.handle().get(&key("n2.own"), ReadOpts::linearizable()).await.unwrap().0.unwrap();
+    let unchanged = Some((own.key, own.version));
+    let before_it_was_taken_in = CarriedRecords { unchanged, ..carried(&node, "n2") };
+    put(&pool.handle(), "n2.own").await;
+    stays(before_it_was_taken_in).await;
 }

@@ -4,12 +4,20 @@ use crate::membership::store::LocalStore;
 use coord_api::{CarriedRecords, Error, ErrorKind, ReadOpts, Result, SpaceKind, Txn, if_declared};
 use std::collections::BTreeSet;
 
-/// Checks that the store has nothing that would be lost if only these records were carried on.
+fn changed_meanwhile() -> Error {
+    Error::none(ErrorKind::PermissionDenied).because("it has joined another pool meanwhile")
+}
+
+/// Checks that it is the store that the node has decided to leave, and that it has nothing that would be lost if only these records
+/// were carried on.
 ///
 /// # Errors
-/// `PermissionDenied` if something would be lost; those of a read.
+/// `PermissionDenied` if not; those of a read.
 pub async fn check_complete(carried: &CarriedRecords, store: &LocalStore) -> Result<()> {
     let c = store.handle();
+    if c.info().cluster_id != carried.from {
+        return Err(changed_meanwhile());
+    }
     for prefix in &carried.must_be_empty {
         let (held, _) = if_declared(c.list_page(prefix, None, 1, ReadOpts::default()).await)?;
         if let Some(entry) = held.entries.first() {
@@ -20,15 +28,32 @@ pub async fn check_complete(carried: &CarriedRecords, store: &LocalStore) -> Res
     c.close().await
 }
 
-/// Removes the records from the store that the node leaves: there they would look as if it were still there.
+/// Removes the records from the store, where they would look as if the node were still there, and then does `leave`.
 ///
 /// # Errors
-/// The errors of a write to the store.
-pub async fn remove_from(carried: &CarriedRecords, store: &LocalStore) -> Result<()> {
+/// `PermissionDenied` if the record that has to be unchanged is not. Those of a write to the store and of `leave`: the records
+/// are put back.
+pub async fn leave_with(
+    carried: &CarriedRecords,
+    store: &LocalStore,
+    leave: impl Future<Output = Result<()>>,
+) -> Result<()> {
     let c = store.handle();
-    let txn = carried.records.iter().fold(Txn::new(), |txn, (key, _)| txn.delete(key));
-    c.txn(txn).await?;
-    c.close().await
+    let txn = carried.unchanged.iter().fold(Txn::new(), |txn, (key, at)| txn.version(key, *at));
+    let txn = carried.records.iter().fold(txn, |txn, (key, _)| txn.delete(key));
+    let removed = c.txn(txn).await;
+    let closed = c.close().await;
+    let left = match removed {
+        Ok(outcome) if outcome.committed().is_none() => return Err(changed_meanwhile()),
+        Ok(_) if closed.is_ok() => leave.await,
+        removed => removed.and(closed),
+    };
+    if left.is_err()
+        && let Err(error) = write_to(carried, store).await
+    {
+        tracing::warn!(%error, "this node stays in the store without its own records");
+    }
+    left
 }
 
 /// Writes the records into the next store, except for those that are there.

@@ -37,9 +37,11 @@ pub fn key(name: &str) -> Key {
     Key::new(&space(), name).unwrap()
 }
 
-pub fn carried(node: &str) -> CarriedRecords {
+pub fn carried(membership: &StoreMembership, node: &str) -> CarriedRecords {
     let own = key(&format!("{node}.own"));
     CarriedRecords {
+        from: membership.handle().info().cluster_id,
+        unchanged: None,
         must_be_empty: vec![Prefix::new(&space(), &format!("{node}.volume")).unwrap()],
         records: vec![(own, Bytes::from_static(b"kept"))],
     }
@@ -107,7 +109,7 @@ pub async fn invited(host: &StoreMembership, guest: &StoreMembership, n: u8) {
     loop {
         let request = guest.request().unwrap();
         let joined = match host.invite("127.1.2.1", &format!("n{n}"), &request).await {
-            Ok(text) => guest.join(&text, "host", carried(&format!("n{n}"))).await,
+            Ok(text) => guest.join(&text, "host", carried(guest, &format!("n{n}"))).await,
             Err(error) => Err(error),
         };
         match joined {

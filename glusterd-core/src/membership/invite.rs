@@ -174,10 +174,13 @@ impl RemoteDaemon {
         found.map_err(|error| Error::none(ErrorKind::Corrupt).because(error))
     }
 
-    /// The authorities of the store in which it has this node as a member. None if it has no such store, or does not say.
-    pub async fn authorities(&self, me: NodeId) -> BTreeSet<String> {
-        let answer = read::<TextRsp>(self.call(JoinProc::AUTHORITIES, me, LOOK).await);
-        answer.ok().and_then(|it| serde_json::from_str(&it.text).ok()).unwrap_or_default()
+    /// The authorities of the store in which it has this node as a member: none if it has no such store, or is of a former
+    /// build. `None`: it does not answer.
+    pub async fn authorities(&self, me: NodeId) -> Option<BTreeSet<String>> {
+        match self.call(JoinProc::AUTHORITIES, me, LOOK).await {
+            Err(CallError::Refused(_)) => Some(BTreeSet::new()),
+            answer => serde_json::from_str(&read::<TextRsp>(answer).ok()?.text).ok(),
+        }
     }
 
     async fn invite(

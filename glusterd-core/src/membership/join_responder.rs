@@ -5,21 +5,22 @@ use super::bootstrap::BootstrapState;
 use super::invite::{CallingEnd, RemoteDaemon, cause};
 use super::members::Members;
 use super::missing::NO_MEMBER;
-use super::own_store::{OwnStore, carried_records, is_free};
+use super::own_store::{OwnStore, carried_while_alone, is_free};
 use crate::host::{Host, OperatorEvent};
 use crate::model::{NodeId, daemon_port};
 use crate::rpc::join::{
     FAILED, JoinReq, JoinRsp, LookReq, LookRsp, NEEDS_ADMINISTRATOR, RequestRsp,
 };
-use crate::store::{Freshness, Readiness, Store, View};
+use crate::store::{Freshness, Readiness, Store, VersionedView, View};
 use coord_api::is_root_port;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 /// A daemon that has just started may need that long to know its own pool.
 const READY: Duration = Duration::from_secs(5);
+const AGAIN: Duration = Duration::from_millis(20);
 
 /// The longest name that the DNS allows.
 const HOST_BYTES_MAX: usize = 255;
@@ -157,6 +158,22 @@ impl JoinResponder {
         self.is_ready()
     }
 
+    /// The view, once it is that of this node's own pool. A node that was detached while it was down first goes to a new store, and
+    /// then begins a new pool there: its view is out of date for a moment after each step.
+    async fn settled_view(&self, own: &dyn OwnStore) -> VersionedView {
+        let until = Instant::now() + READY;
+        loop {
+            let is_leaving = own.was_removed();
+            let pool = self.store.membership().borrow().pool;
+            let versioned = self.store.followed().borrow().clone();
+            let is_current = versioned.view.freshness == Freshness::Current;
+            if (!is_leaving && is_current && versioned.pool == pool) || Instant::now() >= until {
+                return versioned;
+            }
+            sleep(AGAIN).await;
+        }
+    }
+
     /// The peer of this uuid, if `view` names it and root asks from its address.
     pub(super) async fn peer_at(
         &self,
@@ -255,7 +272,6 @@ impl JoinResponder {
         let is_let_in = self.is_ready()
             || self.peer_at(&self.files, &asked.node, from).await.is_ok()
             || self.becomes_ready().await;
-        let versioned = self.store.followed().borrow().clone();
         if !is_let_in {
             tracing::warn!(
                 ?from,
@@ -264,6 +280,7 @@ impl JoinResponder {
             self.tell_of_stranger(from);
             return Err("it has yet to take over what is on disk".to_owned());
         }
+        let versioned = self.settled_view(&**own).await;
         if versioned.view.freshness != Freshness::Current || !is_free(&versioned.view) {
             self.tell_of_stranger(from);
             return Err("it is not alone and empty".to_owned());
@@ -271,6 +288,10 @@ impl JoinResponder {
         if !is_host_name(&asked.host) {
             return Err("the name under which it is invited is no name of a host".to_owned());
         }
+        // Before anybody else is waited for: whoever invites can make that last until another pool has taken this node in.
+        let place = *self.store.membership().borrow();
+        let carried = carried_while_alone(&self.store, place, &versioned.view.global).await;
+        let carried = carried.map_err(|error| cause(&error))?;
         if !self.is_ready()
             && let Err(why) = self.refuse_contradicted(&**own, &asked.invitation).await
         {
@@ -278,9 +299,7 @@ impl JoinResponder {
             self.tell_of_stranger(from);
             return Err(why);
         }
-        let place = *self.store.membership().borrow();
         tracing::info!(from = asked.node, "invited into a pool's store");
-        let carried = carried_records(place, &versioned.view.global);
         own.join(&asked.invitation, &asked.host, carried).await.map_err(|error| {
             tracing::error!(%error, "an invitation was not followed");
             cause(&error)

@@ -6,22 +6,45 @@
 use crate::model::{Global, NodeId, Peer};
 use crate::store::MemberRecord;
 use crate::store::records;
-use crate::store::{PoolMembership, View, keys};
+use crate::store::{PoolMembership, Store, View, keys};
 use async_trait::async_trait;
-use coord_api::{CarriedRecords, Result};
+use coord_api::{CarriedRecords, ClusterId, Error, ErrorKind, Result};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// What a node that is alone carries into another store: where it belongs, and the settings of its pool.
-pub fn carried_records(place: PoolMembership, global: &Global) -> CarriedRecords {
+/// What a node carries from one store into another: where it belongs, and the settings of its pool.
+pub fn carried_records(from: ClusterId, place: PoolMembership, global: &Global) -> CarriedRecords {
     let pool = place.pool;
     let member = records::encode(&MemberRecord { pool });
     CarriedRecords {
+        from,
+        unchanged: None,
         must_be_empty: vec![pool.volumes_prefix(), pool.peers_prefix()],
         records: vec![
             (keys::member(place.node), member.into()),
             (pool.global(), records::encode(global).into()),
         ],
+    }
+}
+
+/// The same for a node that leaves only as long as no pool takes it in.
+///
+/// # Errors
+/// One has; or the store cannot be read.
+pub async fn carried_while_alone(
+    store: &Store,
+    place: PoolMembership,
+    global: &Global,
+) -> Result<CarriedRecords> {
+    let carried = carried_records(store.coordinator().info().cluster_id, place, global);
+    match store.place_of(place.node).await? {
+        Some((pool, _)) if pool != place.pool => {
+            Err(Error::none(ErrorKind::PermissionDenied).because("it is not alone and empty"))
+        }
+        found => {
+            let unchanged = found.map(|(_, version)| (keys::member(place.node), version));
+            Ok(CarriedRecords { unchanged, ..carried })
+        }
     }
 }
 

@@ -3,9 +3,9 @@
 //!
 //! It looks at where it is whenever that changes; doing it twice is harmless.
 
-use super::own_store::{OwnStore, carried_records, is_free};
+use super::own_store::{OwnStore, carried_records, carried_while_alone, is_free};
 use crate::store::{Freshness, Pool, PoolMembership, Store, VersionedView};
-use coord_api::Txn;
+use coord_api::{CarriedRecords, Txn};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -74,11 +74,11 @@ pub async fn return_to_own_store(
         }
         let versioned = store.versioned_view();
         let place = *store.membership().borrow();
-        if !is_surely_alone(&store, &versioned, place).await {
+        let Some(carried) = if_surely_alone(&store, &versioned, place).await else {
             tokio::time::sleep(RETRY).await;
             continue;
-        }
-        match own.leave(carried_records(place, &versioned.view.global)).await {
+        };
+        match own.leave(carried).await {
             Ok(true) => tracing::info!("this node is alone in a store of its own"),
             Ok(false) => {}
             Err(error) => {
@@ -101,12 +101,18 @@ async fn await_news(views: &mut watch::Receiver<VersionedView>, seen: &Versioned
     }
 }
 
-/// Asks the store as well: leaving cannot be taken back, and the view may lag behind a probe.
-async fn is_surely_alone(store: &Store, seen: &VersionedView, place: PoolMembership) -> bool {
-    seen.view.freshness == Freshness::Current
-        && is_free(&seen.view)
-        && seen.pool == place.pool
-        && matches!(store.place_of(place.node).await, Ok(Some((pool, _))) if pool == place.pool)
+/// What the node takes along, if it is alone. Asks the store as well: leaving cannot be taken back, and the view may lag behind a probe.
+async fn if_surely_alone(
+    store: &Store,
+    seen: &VersionedView,
+    place: PoolMembership,
+) -> Option<CarriedRecords> {
+    if seen.view.freshness != Freshness::Current || !is_free(&seen.view) || seen.pool != place.pool
+    {
+        return None;
+    }
+    let carried = carried_while_alone(store, place, &seen.view.global).await.ok()?;
+    carried.unchanged.is_some().then_some(carried)
 }
 
 async fn abandon(own: &dyn OwnStore) {
@@ -125,8 +131,8 @@ async fn abandon(own: &dyn OwnStore) {
 /// Begins a pool of its own in a store that holds nothing yet.
 async fn settle_alone(store: &Store, own: &dyn OwnStore) -> coord_api::Result<Pool> {
     let pool = Pool(Uuid::new_v4());
-    let node = store.membership().borrow().node;
-    let carried = carried_records(PoolMembership { node, pool }, &store.view().global);
+    let (node, cluster) = (store.membership().borrow().node, store.coordinator().info().cluster_id);
+    let carried = carried_records(cluster, PoolMembership { node, pool }, &store.view().global);
     let txn =
         carried.records.iter().fold(Txn::new(), |txn, (key, value)| txn.put(key, value.clone()));
     store.coordinator().txn(txn).await?;

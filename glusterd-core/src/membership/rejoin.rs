@@ -31,6 +31,8 @@ impl JoinResponder {
     /// # Errors
     /// Why it stays.
     pub async fn rejoin(&self, asked: &JoinReq, from: Option<SocketAddr>) -> Result<(), String> {
+        // First, so that the node leaves no other store than the one that is looked at.
+        let cluster = self.store.coordinator().info().cluster_id;
         let apart = self.apart_from(&asked.node, from).await;
         // Only here: members ask for the volumes of each other whenever one has no session for a moment.
         if apart.as_ref().is_err_and(|why| why == KNOWS_ASKER) {
@@ -46,7 +48,7 @@ impl JoinResponder {
             from = asked.node,
             "this node gives up the pool that it has begun without the others"
         );
-        let mut carried = carried_records(*self.store.membership().borrow(), &view.global);
+        let mut carried = carried_records(cluster, *self.store.membership().borrow(), &view.global);
         carried.must_be_empty.clear();
         own.join(&asked.invitation, &asked.host, carried).await.map_err(|error| {
             tracing::error!(%error, "this node has not come to the others");

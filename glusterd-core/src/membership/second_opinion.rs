@@ -19,7 +19,7 @@ impl JoinResponder {
     }
 
     /// # Errors
-    /// A peer of this node's files has it as a member of another store; or it is no invitation.
+    /// A peer of this node's files has it as a member of another store, or stops answering; or it is no invitation.
     pub(super) async fn refuse_contradicted(
         &self,
         own: &dyn OwnStore,
@@ -31,11 +31,19 @@ impl JoinResponder {
         let found = visits(&self.host, &self.calling_end, &self.files).await;
         let opinions = found.iter().map(async |found| {
             let known = found.remote.as_ref()?.authorities(self.files.me).await;
-            (!known.is_empty() && !invited.is_subset(&known)).then_some(found.peer.name.as_str())
+            Some((found.peer.name.as_str(), known))
         });
-        let others: Vec<&str> = join_all(opinions).await.into_iter().flatten().collect();
+        let opinions: Vec<_> = join_all(opinions).await.into_iter().flatten().collect();
+        let contradicts = |known: &BTreeSet<String>| !known.is_empty() && !invited.is_subset(known);
+        let others = opinions.iter().filter(|(_, known)| known.as_ref().is_some_and(contradicts));
+        let others: Vec<&str> = others.map(|(name, _)| *name).collect();
         if others.is_empty() {
-            return Ok(());
+            return match opinions.iter().find(|(_, known)| known.is_none()) {
+                Some((name, _)) => Err(format!(
+                    "its peer {name} runs, and has not said which store it is in. Try again"
+                )),
+                None => Ok(()),
+            };
         }
         Err(format!(
             "it is a member of another store, says {}. Probe it from there. If that store is not to count: stop glusterd there, and \

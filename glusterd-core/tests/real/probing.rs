@@ -1,7 +1,7 @@
 //! Nodes that are probed and detached: at any pace, while they are down, behind a closed port, and copies of
 //! others.
 
-use super::field::{Backend, Field, Plan, SETTLE};
+use super::field::{Backend, Field, Plan, SETTLE, address};
 use std::time::{Duration, Instant};
 
 const NODES: [usize; 3] = [1, 2, 3];
@@ -71,6 +71,30 @@ fn a_node_that_was_down_while_it_was_detached_can_be_probed() {
     quickly(&field, 1, "peer probe node2");
     quickly(&field, 1, "peer probe node3");
     is_one_pool(&field);
+}
+
+/// The stranger at node3 keeps node2 from calling back until node2 is a member of node1's pool.
+#[test]
+fn an_invitation_that_was_held_up_takes_no_member_away() {
+    let field = started();
+    let rule = |verb: &str| {
+        let script = format!("ip rule {verb} to {} ipproto tcp sport 24007 blackhole", address(2));
+        assert_eq!(field.node(3).sh(&script).exit, 0);
+    };
+    rule("add");
+    let late = std::thread::scope(|scope| {
+        let late = scope.spawn(|| field.gluster(3, "peer probe node2"));
+        let is_invited =
+            "until grep -q 'invited into' /var/log/glusterfs/glusterd.log; do sleep 0.05; done";
+        field.node(2).sh(is_invited);
+        field.must(1, "peer probe node2");
+        rule("del");
+        late.join().unwrap()
+    });
+    assert_ne!(late.exit, 0, "{late:?}");
+    field.must(1, "volume create v node2:/srv/b/v force");
+    assert!(field.must(2, "volume list").contains('v'));
+    assert_eq!([1, 2, 3].map(|node| field.connected(node)), [1, 1, 0]);
 }
 
 /// The reason comes first, and nothing has to be restarted when it is gone.

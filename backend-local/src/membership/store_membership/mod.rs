@@ -160,7 +160,7 @@ impl StoreMembership {
     /// node.
     ///
     /// # Errors
-    /// `PermissionDenied` if something in the present store would be lost, and others before that is left: the node is where
+    /// `PermissionDenied` if something in the present store would be lost, or `carried` is out of date, and others before that is left: the node is where
     /// it was. Later ones: it goes on trying to reach the new masters.
     pub async fn join(&self, invitation: &str, host: &str, carried: CarriedRecords) -> Result<()> {
         let (this, host) = (self.clone(), host.to_owned());
@@ -173,9 +173,13 @@ impl StoreMembership {
             this.0.coordinator.detach().await;
             let left = async {
                 carried::check_complete(&carried, &store).await?;
-                match has_others(&store).await? {
-                    true => store.clone().leave_with_key().await,
-                    false => Ok(()),
+                if !has_others(&store).await? {
+                    return Ok(());
+                }
+                let leave = store.clone().leave_with_key();
+                match carried.unchanged {
+                    Some(_) => carried::leave_with(&carried, &store, leave).await,
+                    None => leave.await,
                 }
             };
             if let Err(error) = left.await {
@@ -202,7 +206,7 @@ impl StoreMembership {
     /// Leaves the pool for a new store of its own, and takes the `carried` records along. `false`: the node was alone.
     ///
     /// # Errors
-    /// As [`LocalStore::leave`]: the node is where it was.
+    /// As [`LocalStore::leave`], or `PermissionDenied` as for [`StoreMembership::join`]: the node is where it was.
     pub async fn leave(&self, carried: CarriedRecords) -> Result<bool> {
         let this = self.clone();
         finish(async move {
@@ -213,13 +217,10 @@ impl StoreMembership {
             }
             this.0.coordinator.detach().await;
             let left = async {
-                carried::remove_from(&carried, &store).await?;
-                store.clone().leave().await
+                carried::check_complete(&carried, &store).await?;
+                carried::leave_with(&carried, &store, store.clone().leave()).await
             };
             if let Err(error) = left.await {
-                if let Err(error) = carried::write_to(&carried, &store).await {
-                    tracing::warn!(%error, "this node stays in the store without its own records");
-                }
                 this.0.coordinator.attach(store.handle()).await?;
                 return Err(error);
             }
