@@ -35,9 +35,12 @@ pub fn tls(settings: &Settings) -> anyhow::Result<Option<Tls>> {
     if !settings.secure_mgmt.unwrap_or_else(gluster_tls::is_switched_on) {
         return Ok(None);
     }
-    let dialing = CertificateFiles::in_folder(certificate_folder_here());
-    let tls = Tls::of_stock(listening_files(settings), dialing)
-        .context("management is to be encrypted")?;
+    let listening = listening_files(settings);
+    // The leader of the built-in store calls the other masters, and sends them all secrets.
+    let revoked = listening.revoked.clone();
+    let dialing =
+        CertificateFiles { revoked, ..CertificateFiles::in_folder(certificate_folder_here()) };
+    let tls = Tls::of_stock(listening, dialing).context("management is to be encrypted")?;
     tracing::info!("management connections are encrypted");
     Ok(Some(tls))
 }

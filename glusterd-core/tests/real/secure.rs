@@ -1,6 +1,7 @@
 //! Management under encryption: our daemons, stock's CLI, bricks and a mount, with certificates as
 //! upstream's tests/ssl.rc makes them.
 
+use super::field::{Backend, Field, Plan};
 use super::pool::{Pool, host};
 
 /// Sets `$ssl` to the folder in which the installed GlusterFS looks for certificates.
@@ -151,4 +152,36 @@ fn the_bundle_that_glusterd_vol_names_is_the_one_that_counts() {
         done.out.contains("CONNECTION ESTABLISHED")
     };
     assert_eq!([is_let_in("named"), is_let_in("glusterfs")], [true, false]);
+}
+
+#[test]
+fn a_daemon_whose_certificate_is_revoked_is_not_called() {
+    let field = Field::new(Plan::of(Backend::Local, 2));
+    let made = field.node(1).sh(&format!(
+        "{FOLDER}; {CERTIFICATES}; mv glusterfs.key ca.key; mkdir lists; touch index; \
+         printf '[ca]\\ndefault_ca=own\\n[own]\\ndatabase=index\\ndefault_md=sha256\\ndefault_crl_days=2\\n' > settings; \
+         for name in stolen glusterfs; do \
+           openssl req -new -newkey rsa:2048 -nodes -keyout $name.key -subj /CN=$name | \
+             openssl x509 -req -CA glusterfs.ca -CAkey ca.key -CAcreateserial -days 2 -out $name.pem; \
+         done; \
+         ca='openssl ca -config settings -keyfile ca.key -cert glusterfs.ca'; \
+         $ca -revoke stolen.pem; $ca -gencrl -out lists/0123abcd.r0; \
+         sed '/^end-volume/i option transport.socket.ssl-crl-path /run/ssl/lists' /etc/glusterfs/glusterd.vol > glusterd.vol; \
+         mount --bind glusterd.vol /etc/glusterfs/glusterd.vol"
+    ));
+    assert_eq!(made.exit, 0, "{made:?}");
+    assert_eq!(field.node(2).sh(&format!("{FOLDER}; {CERTIFICATES}")).exit, 0);
+    let give = |name: &str| {
+        for (from, end) in [(name, "pem"), (name, "key"), ("glusterfs", "ca")] {
+            let text = field.node(1).read(&format!("/run/ssl/{from}.{end}"));
+            std::fs::write(field.node(2).path(&format!("/run/ssl/glusterfs.{end}")), text).unwrap();
+        }
+    };
+    give("stolen");
+    field.each(&[1, 2], |node| field.start(node));
+    // A call that had got through would have invited it.
+    assert_ne!(field.gluster(1, "peer probe node2").exit, 0);
+    assert!(!field.node(2).read("/var/log/glusterfs/glusterd.log").contains("invited into"));
+    give("glusterfs");
+    field.must(1, "peer probe node2");
 }
