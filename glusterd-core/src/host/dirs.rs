@@ -5,7 +5,7 @@
 //! (v10.3).
 
 use crate::model::{
-    Brick, NodeId, SNAPSHOT_MOUNTS, SecondaryVolume, SnapshotOf, Volume, VolumeName,
+    Brick, NodeId, SNAPSHOT_MOUNTS, SecondaryVolume, SnapshotOf, Volume, VolumeName, ZFS_SNAPSHOTS,
     strip_dash_path,
 };
 use xxhash_rust::xxh64::xxh64;
@@ -67,8 +67,11 @@ impl Dirs {
         format!("{SNAPSHOT_MOUNTS}/{volume}/brick{brick}")
     }
 
-    /// The volume whose brick it is, in a path below [`Dirs::snapshot_mount`].
+    /// The volume whose brick it is, in a path below [`Dirs::snapshot_mount`] or in a snapshot on ZFS.
     pub fn id_of_snapshot(path: &str) -> Option<&str> {
+        if let Some((_, name)) = path.split_once(ZFS_SNAPSHOTS) {
+            return name.split('_').next();
+        }
         path.strip_prefix(SNAPSHOT_MOUNTS)?.split('/').nth(1)
     }
 

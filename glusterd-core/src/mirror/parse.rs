@@ -11,7 +11,7 @@ use crate::model::{
     Brick, BrickMount, Counts, Credentials, DefragStatus, Global, Kind, Layout, NodeId,
     OP_VERSION_MAX, OP_VERSION_MIN, OptionList, Peer, PeerState, Progress, SnapshotName,
     SnapshotOf, Status, Task, TaskKind, ThinArbiter, Transport, Volume, VolumeId, VolumeName,
-    VolumeSnapshot, ZFS, ZFS_SNAPSHOTS,
+    VolumeSnapshot, ZFS,
 };
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::str::FromStr;
@@ -193,13 +193,14 @@ fn uuid_or_nil(lines: &mut Lines<'_>, key: &str) -> Result<Uuid, ParseError> {
 pub fn brick(text: &str) -> Result<Brick, ParseError> {
     let mut lines = Lines::of(text)?;
     let path = lines.need("path")?.to_owned();
+    let mount_dir = lines.take("mount_dir").unwrap_or_default().to_owned();
     Ok(Brick {
         node: lines.known("uuid", NodeId::parse)?,
         host: lines.need("hostname")?.to_owned(),
         real_path: lines.take("real_path").unwrap_or(&path).to_owned(),
         id: lines.need("brick-id")?.to_owned(),
-        mount_dir: lines.take("mount_dir").unwrap_or_default().to_owned(),
-        mount: mount(&mut lines, &path),
+        mount: mount(&mut lines, &path, &mount_dir),
+        mount_dir,
         fsid: lines.number_or("brick-fsid", 0)?,
         decommissioned: lines.number_or("decommissioned", 0u8)? != 0,
         snap_status: lines.number_or("snap-status", 0)?,
@@ -238,16 +239,15 @@ pub fn snapshot(
 }
 
 /// Bricks that the daemon mounts have a device; of others stock notes only what it is mounted with.
-fn mount(lines: &mut Lines<'_>, path: &str) -> Option<BrickMount> {
+fn mount(lines: &mut Lines<'_>, path: &str, mount_dir: &str) -> Option<BrickMount> {
     let fs_name = lines.take("fs-type").unwrap_or_default().to_owned();
     let options = lines.take("mnt-opts").unwrap_or_default().to_owned();
     let origin = lines.take("origin_path").unwrap_or_default().to_owned();
     let device = lines.take("device_path").filter(|device| !device.is_empty()).map(str::to_owned);
     if fs_name == ZFS && !origin.is_empty() {
-        let snapshot = path.split_once(ZFS_SNAPSHOTS).map(|(dataset, rest)| {
-            format!("{dataset}{ZFS_SNAPSHOTS}{}", rest.split('/').next().unwrap_or_default())
-        });
-        let (driver, device) = (ZFS.to_owned(), snapshot.unwrap_or_default());
+        // Stock's paths have a slash too many in places.
+        let folder = path.trim_end_matches('/').strip_suffix(mount_dir.trim_matches('/'));
+        let (driver, device) = (ZFS.to_owned(), folder?.trim_end_matches('/').to_owned());
         return Some(BrickMount { driver, device, fs_name, options, origin });
     }
     let is_lvm = fs_name != "btrfs";

@@ -97,10 +97,15 @@ impl Brick {
     /// Where the daemon mounts the file system of the brick, and that file system; `None`: others see to it.
     /// Whatever a record says: it is never a folder that others use.
     pub fn own_mount(&self) -> Option<(&str, &BrickMount)> {
-        let mount = self.mount.as_ref()?;
+        let mount = self.mount.as_ref().filter(|mount| !mount.is_read_only())?;
         let folder = self.path.strip_suffix(self.mount_dir.trim_end_matches('/'))?;
         let inside = folder.strip_prefix(SNAPSHOT_MOUNTS)?.strip_prefix('/')?;
         (!inside.is_empty()).then_some((folder, mount))
+    }
+
+    /// Whether it is a snapshot that cannot be written.
+    pub fn is_read_only(&self) -> bool {
+        self.mount.as_ref().is_some_and(BrickMount::is_read_only)
     }
 
     /// `HOST-PATH-`, the stem of the pid file.

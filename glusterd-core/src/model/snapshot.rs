@@ -45,11 +45,6 @@ impl VolumeSnapshot {
         self.volume.snapshot.as_ref().map_or(&self.volume.name, |of| &of.parent)
     }
 
-    /// Whether GlusterFS 11 has taken it on ZFS.
-    pub fn is_on_zfs(&self) -> bool {
-        self.volume.bricks.iter().filter_map(|brick| brick.mount.as_ref()).any(|it| it.is_zfs())
-    }
-
     pub fn is_active(&self) -> bool {
         self.volume.is_started()
     }

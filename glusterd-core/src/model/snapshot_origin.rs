@@ -28,7 +28,7 @@ pub const ZFS_SNAPSHOTS: &str = "/.zfs/snapshot/";
 pub struct BrickMount {
     /// Name of the driver that has made it (`host::SnapshotDriver`).
     pub driver: String,
-    /// On ZFS the folder of the snapshot, and empty for a dataset.
+    /// On ZFS the folder in which the snapshot or the dataset is shown.
     pub device: String,
     pub fs_name: String,
     /// As of mount(8); on btrfs they name the subvolume.
@@ -39,8 +39,13 @@ pub struct BrickMount {
 }
 
 impl BrickMount {
-    /// Whether GlusterFS 11 has made it on ZFS, which mounts it by itself.
+    /// Whether it is on ZFS, which knows by itself where to mount it.
     pub fn is_zfs(&self) -> bool {
         self.driver == ZFS
+    }
+
+    /// Whether it cannot be written, so that a volume needs a copy of it.
+    pub fn is_read_only(&self) -> bool {
+        self.is_zfs() && self.device.contains(ZFS_SNAPSHOTS)
     }
 }

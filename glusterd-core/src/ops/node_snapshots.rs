@@ -35,6 +35,9 @@ impl LocalNode {
             let name = format!("{}_{index}", asked.name);
             let planned =
                 plan_snapshot(&*self.host, &brick.path, &name).await.map_err(Refusal::staged)?;
+            // Before release 11 the bricks of a snapshot have to be marked as its own.
+            let planned = planned
+                .filter(|it| view.release.keeps_marks_in_snapshots() || !it.mount.is_read_only());
             let runs = status.brick(brick).is_some_and(|row| row.online);
             Ok(PlannedBrick::new(&brick.path, runs, planned))
         };
@@ -128,7 +131,7 @@ impl LocalNode {
 }
 
 async fn take(host: &dyn Host, path: &str, copy: &Brick) -> Result<(), String> {
-    let Some((_, mount)) = copy.own_mount() else { return Ok(()) };
+    let Some(mount) = &copy.mount else { return Ok(()) };
     let place = host.real_path(path).await.map_err(|error| format!("{path}: {error}"))?;
     let from = place.strip_suffix(copy.mount_dir.trim_end_matches('/'));
     let from = from.ok_or_else(|| format!("{path} has another place now"))?;

@@ -60,13 +60,16 @@ impl Supervisor {
         volume: &Volume,
         brick: &Brick,
     ) -> Result<(), String> {
-        if brick.mount.as_ref().is_none_or(BrickMount::is_zfs) {
-            return Ok(());
-        }
         let mounted = match brick.own_mount() {
+            // ZFS mounts a snapshot when somebody looks into it, which a look at the marks of its top folder does not.
+            None if brick.is_read_only() => {
+                drop(self.host.lstat_dir(&format!("{}/.", brick.path)).await);
+                return Ok(());
+            }
             Some((folder, mount)) => {
                 driver_of(&*self.host, mount)?.mount(&*self.host, mount, folder).await
             }
+            None if brick.mount.as_ref().is_none_or(BrickMount::is_zfs) => return Ok(()),
             None => Err(format!("{} is not on the file system of its snapshot", brick.path)),
         };
         mounted.map_err(|why| format!("{why}. {}", lost_disk(volume, brick)))?;

@@ -68,7 +68,7 @@ impl Operation for CloneSnapshot {
             .ok_or_else(|| Refusal::staged(format!("Volume name {} is not valid", self.name)))?;
         let source = &snapshot.volume;
         let unfit = format!("No snapshot can be taken of all bricks of snapshot {}", snapshot.name);
-        let mut new = plan(cx, source, &BrickRefusals { down: DOWN, unfit }).await?;
+        let mut new = plan(cx, source, &BrickRefusals { down: Some(DOWN), unfit }).await?;
         take(cx, source, &new, Writers::None).await?;
         for (number, brick) in new.bricks.iter_mut().enumerate() {
             brick.id = format!("{name}-client-{number}");

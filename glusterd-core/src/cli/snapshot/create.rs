@@ -7,7 +7,7 @@ use super::taking::{BrickRefusals, Writers, plan, take};
 use crate::cli::common::CommandArgs;
 use crate::host::OperatorEvent;
 use crate::model::{
-    Credentials, OP_VERSION_11, Refusal, ReplicationState, SnapshotName, SnapshotOf, Status,
+    Brick, Credentials, OP_VERSION_11, Refusal, ReplicationState, SnapshotName, SnapshotOf, Status,
     Volume, VolumeId, VolumeName, VolumeSnapshot, errno,
 };
 use crate::ops::{Access, Commit, Operation, PlanContext, TellTime};
@@ -107,7 +107,7 @@ impl CreateSnapshot {
         };
         let too = "Bricks on btrfs will do as well: mkfs.btrfs DEVICE, mount DEVICE DIR, btrfs subvolume create \
                    DIR/SUBVOLUME, and the brick at DIR/SUBVOLUME/BRICK.";
-        BrickRefusals { down: DOWN, unfit: format!("{stocks}\n{too}") }
+        BrickRefusals { down: Some(DOWN), unfit: format!("{stocks}\n{too}") }
     }
 }
 
@@ -215,7 +215,8 @@ impl Operation for CreateSnapshot {
             id: cx.fresh[0],
             description: self.description.clone(),
             created_ms: (now * 1000).max(last + 1),
-            tells_parent_id: view.op_version() >= OP_VERSION_11,
+            tells_parent_id: view.op_version() >= OP_VERSION_11
+                || new.bricks.iter().any(Brick::is_read_only),
             volume: Arc::new(Volume { bricks: new.bricks, ..copy }),
         };
         fill_in(reply, view, &snapshot);

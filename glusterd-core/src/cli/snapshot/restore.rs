@@ -1,9 +1,10 @@
-//! `snapshot restore`: the volume lives on the snapshot's bricks from then on, and the snapshot is gone.
+//! `snapshot restore`: the volume lives on the snapshot's bricks from then on, on ZFS on clones of them, and the snapshot is gone.
 //!
 //! One change. The bricks from before stay where they are, unused, unless they came out of a snapshot themselves:
 //! then they are removed. Facts: glusterd-snapshot.c:640-1130 (v10.3).
 
 use super::find;
+use super::taking::{BrickRefusals, NewBricks, Writers, plan, take};
 use crate::cli::common::{PRE_VALIDATION, all_done, holders};
 use crate::cli::exports::write_export;
 use crate::model::{Brick, Refusal, SCHEDULE, Volume, VolumeSnapshot, errno};
@@ -59,6 +60,21 @@ async fn check_bricks(cx: &PlanContext<'_>, copy: &Volume) -> Result<(), Refusal
     }
 }
 
+/// Makes them, for which all nodes with bricks have to be there. `None`: the snapshot's own bricks can be written.
+async fn writable_copies(
+    cx: &PlanContext<'_>,
+    snapshot: &VolumeSnapshot,
+) -> Result<Option<NewBricks>, Refusal> {
+    let source = &snapshot.volume;
+    if !source.bricks.iter().any(Brick::is_read_only) {
+        return Ok(None);
+    }
+    let unfit = format!("Not all bricks of snapshot {} can be cloned", snapshot.name);
+    let copies = plan(cx, source, &BrickRefusals { down: None, unfit }).await?;
+    take(cx, source, &copies, Writers::None).await?;
+    Ok(Some(copies))
+}
+
 #[async_trait]
 impl Operation for RestoreSnapshot {
     fn access(&self) -> Access {
@@ -77,13 +93,6 @@ impl Operation for RestoreSnapshot {
             );
             return Err(refused(text, errno::VOLUME_RUNNING));
         }
-        if snapshot.is_on_zfs() {
-            return Err(Refusal::staged(format!(
-                "Snapshot {} lies on ZFS, and only the daemon of GlusterFS itself restores from there. It can be activated and \
-                 mounted, and its files copied.",
-                snapshot.name
-            )));
-        }
         check_bricks(cx, &snapshot.volume).await?;
         reply.set_str("snapuuid", snapshot.id.to_string());
         reply.set_str("volname", name.as_str());
@@ -91,14 +100,21 @@ impl Operation for RestoreSnapshot {
         reply.set_str("volname1", name.as_str());
         reply.set_str("volid", volume.id.to_string());
         let mut after = restored(volume, snapshot);
+        let mut edits = Vec::new();
+        if let Some(copies) = writable_copies(cx, snapshot).await? {
+            after.bricks = copies.bricks;
+            edits.push(Edit::OwnBricks(copies.id));
+        }
         let exported = |one: &Volume| is_exported(&cx.view.global, one);
         let (before, now) = (exported(volume), exported(&after));
         if !now {
             end_export(&mut after.options);
         }
         let then = (before != now).then(|| write_export(volume, now));
-        let edits =
-            vec![Edit::PutVolume(Box::new(after)), Edit::DeleteSnapshot(snapshot.name.clone())];
+        edits.extend([
+            Edit::PutVolume(Box::new(after)),
+            Edit::DeleteSnapshot(snapshot.name.clone()),
+        ]);
         let converge = vec![name.clone(), snapshot.volume.name.clone()];
         let then = then.into_iter().collect();
         Ok(Some(Commit { edits, then, converge, ..Commit::default() }))

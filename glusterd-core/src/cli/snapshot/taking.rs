@@ -1,4 +1,4 @@
-//! Takes snapshots of a volume's bricks on every node, for `create` and `clone`.
+//! Takes snapshots of a volume's bricks on every node, for `create`, `clone` and, where snapshots cannot be written, `restore`.
 
 use crate::cli::common::{COMMIT, PRE_VALIDATION, all_done, holders};
 use crate::host::Dirs;
@@ -20,7 +20,8 @@ pub(super) struct NewBricks {
 
 /// What a command says of bricks that cannot take part.
 pub(super) struct BrickRefusals {
-    pub down: &'static str,
+    /// `None`: they need not run.
+    pub down: Option<&'static str>,
     pub unfit: String,
 }
 
@@ -52,11 +53,15 @@ pub(super) async fn plan(
         .flat_map(|(node, bricks)| bricks.iter().map(|brick| ((*node, brick.path.as_str()), brick)))
         .collect();
     let planned = |brick: &Brick| found.get(&(brick.node, brick.path.as_str())).copied();
-    if !source.bricks.iter().all(|brick| planned(brick).is_some_and(|found| found.runs)) {
-        return Err(Refusal::staged(refusals.down).with_errno(errno::BRICK_DOWN));
+    let all_run = source.bricks.iter().all(|brick| planned(brick).is_some_and(|found| found.runs));
+    if let Some(down) = refusals.down.filter(|_| !all_run) {
+        return Err(Refusal::staged(down).with_errno(errno::BRICK_DOWN));
     }
     let new = |(index, brick): (usize, &Brick)| snapshot_of(brick, index, &name, planned(brick)?);
     let bricks: Option<Vec<Brick>> = source.bricks.iter().enumerate().map(new).collect();
+    // All bricks of a snapshot are restored in the same way.
+    let bricks =
+        bricks.filter(|all| all.iter().all(|it| it.is_read_only() == all[0].is_read_only()));
     let unfit = || Refusal::staged(&refusals.unfit).with_errno(errno::NOT_THIN);
     Ok(NewBricks { id, bricks: bricks.ok_or_else(unfit)? })
 }
@@ -64,12 +69,16 @@ pub(super) async fn plan(
 /// `None`: it lies on nothing that a snapshot can be taken of.
 fn snapshot_of(brick: &Brick, index: usize, name: &str, planned: &PlannedBrick) -> Option<Brick> {
     let mut mount = planned.brick_mount()?;
-    // A snapshot is not always mounted; what it was taken of is.
-    if let Some(source) = brick.mount.as_ref().filter(|source| !source.origin.is_empty()) {
+    // A snapshot is not always mounted; what it was taken of is. On ZFS stock finds a snapshot by its very dataset.
+    let source = brick.mount.as_ref().filter(|it| !it.origin.is_empty() && !mount.is_read_only());
+    if let Some(source) = source {
         mount.origin.clone_from(&source.origin);
     }
     let inside = planned.mount_dir.trim_end_matches('/');
-    let path = format!("{}{inside}", Dirs::snapshot_mount(name, index + 1));
+    let path = match mount.is_zfs() {
+        true => format!("{}{inside}", mount.device),
+        false => format!("{}{inside}", Dirs::snapshot_mount(name, index + 1)),
+    };
     Some(Brick {
         id: brick.id.clone(),
         mount_dir: planned.mount_dir.clone(),

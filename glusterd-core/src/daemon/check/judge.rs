@@ -57,12 +57,6 @@ impl CheckedNode<'_> {
         found.extend(self.of_op_version("this node", self.view.release.op_version_max()));
         found.extend(self.of_server_quorum());
         found.extend(self.of_other_service());
-        if let Some(snapshot) = self.view.snapshots.values().find(|it| it.is_on_zfs()) {
-            found.push(format!(
-                "{} has snapshots on ZFS: this glusterd activates and deletes them, and takes, clones and restores none",
-                snapshot.parent()
-            ));
-        }
         if self.free_bytes.is_some_and(|free| free < FREE_BYTES_MIN) {
             found.push(format!("{}: nearly full", self.workdir));
         }

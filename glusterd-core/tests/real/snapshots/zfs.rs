@@ -1,27 +1,52 @@
-//! Snapshots that stock's daemon of GlusterFS 11 has taken on ZFS, with a stand-in for `zfs`: the kernel here has none.
+//! Snapshots on ZFS, with a stand-in for `zfs`: the kernel here has none. Decision 0134 says what was tried on ZFS itself.
 
 use super::{SETTLE, must};
+use crate::field::{Backend, Field, Plan};
 use crate::sandbox::{Kind, Sandbox, is_release_11};
+use crate::writer::Writer;
 
 const STOCK: &str = "/usr/sbin/glusterd --pid-file=/run/glusterd.pid";
 
-/// `/srv/tank` passes for a dataset. A snapshot is a copy that cannot be written.
+/// `/srv/tank` passes for a dataset. A snapshot is a copy that cannot be written, a clone a copy of that. `/run/zfs/datasets` has
+/// a line for each dataset: name, `canmount`, mount point.
 const STAND_IN: &str = r#"set -e
-mkdir -p /srv/tank /run/upper /run/work; mount -t tmpfs tank /srv/tank
+mkdir -p /srv/tank /run/upper /run/work /run/zfs; mount -t tmpfs tank /srv/tank; mkdir -p /srv/tank/.zfs/snapshot
 mount -t overlay -o lowerdir=/usr/sbin,upperdir=/run/upper,workdir=/run/work sbin /usr/sbin
 cp -a /etc /run/own-etc; mount --bind /run/own-etc /etc; rm -f /etc/mtab
 awk '$2 == "/srv/tank" { $3 = "zfs" } 1' /proc/mounts > /etc/mtab
+printf 'tank\ton\t/srv/tank\n' > /run/zfs/datasets
 cat > /usr/sbin/zfs <<'END'
-#!/bin/sh
-folder=/srv/tank/.zfs/snapshot/${2#tank@}
-case $1 in
-  list) echo tank ;;
-  snapshot) mkdir -p $folder && cp -a /srv/tank/brick $folder && mount --bind -o ro $folder $folder ;;
-  destroy) umount -l $folder && rm -r $folder ;;
+#!/bin/bash
+set -e
+table=/run/zfs/datasets last=${@: -1}
+at() { awk -v name="${1%@*}" '$1 == name { print $3 }' $table; }
+shown() { echo "$(at $1)/.zfs/snapshot/${1#*@}"; }
+case $1:$2 in
+  list:-H) cat $table ;;
+  list:-Ho) awk -v at="$(findmnt -no TARGET -T $last)" '$3 == at { print $1 }' $table | grep . ;;
+  snapshot:*) to=$(shown $2); mkdir $to; cp -a $(at $2)/brick $to; mount --bind -o ro $to $to ;;
+  destroy:*) umount -l $(shown $last); rm -r $(shown $last) ;;
+  clone:-o)
+    mkdir -p /run/zfs/$7/.zfs/snapshot; cp -a $(shown $6)/brick /run/zfs/$7
+    printf '%s\t%s\t%s\n' $7 ${3#*=} ${5#*=} >> $table ;;
+  set:canmount=on) sed -i "s|^$3\tnoauto|$3\ton|" $table ;;
+  mount:*) mkdir -p $(at $2); mount --bind /run/zfs/$2 $(at $2) ;;
   *) exit 1 ;;
 esac
 END
 chmod +x /usr/sbin/zfs"#;
+
+fn shows(machine: &Sandbox, volume: &str, text: &str) {
+    let read =
+        format!("mount -t glusterfs node1:/{volume} /mnt/m && cat /mnt/m/file; umount /mnt/m");
+    machine.until(&format!("{text} in {volume}"), SETTLE, |machine| {
+        machine.sh(&read).out.trim() == text
+    });
+}
+
+fn snapshots(machine: &Sandbox) -> usize {
+    must(machine, "ls /srv/tank/.zfs/snapshot").out.lines().count()
+}
 
 #[test]
 fn snapshots_on_zfs_outlast_this_daemon() {
@@ -32,29 +57,72 @@ fn snapshots_on_zfs_outlast_this_daemon() {
     machine.must("volume start v");
     super::mount(&machine, "v");
     must(&machine, "echo one > /mnt/m/file; umount /mnt/m");
-    let taken =
-        ["s1", "s2"].map(|name| machine.gluster(&format!("snapshot create {name} v no-timestamp")));
-    assert!(taken.iter().all(|it| (it.exit == 0) == is_release_11()), "{taken:?}");
+    let take = |name: &str| {
+        let taken = machine.gluster(&format!("snapshot create {name} v no-timestamp"));
+        assert_eq!(taken.exit == 0, is_release_11(), "{taken:?}");
+    };
+    take("s1");
+    take("s2");
+    machine.end("TERM");
+    machine.start();
+    take("own");
     if !is_release_11() {
         return println!("GlusterFS 10 takes no snapshots on ZFS: the rest runs on 11");
     }
-    let is_served = |machine: &Sandbox| {
-        machine.must("snapshot activate s1");
-        let read =
-            "mount -t glusterfs node1:/snaps/s1/v /mnt/m && cat /mnt/m/file && umount /mnt/m";
-        machine.until("its file", SETTLE, |machine| machine.sh(read).out == "one\n");
-        machine.must("snapshot deactivate s1");
+    let is_served = |name: &str| {
+        machine.must(&format!("snapshot activate {name}"));
+        shows(&machine, &format!("snaps/{name}/v"), "one");
+        machine.must(&format!("snapshot deactivate {name}"));
     };
-    machine.end("TERM");
-    let checked = machine.sh("glusterd check 2>&1").out;
-    assert!(checked.contains("v has snapshots on ZFS"), "{checked}");
-    machine.start();
-    is_served(&machine);
-    machine.must("volume stop v");
-    assert!(machine.gluster("snapshot restore s1").err.contains("lies on ZFS"));
+    is_served("s1");
     machine.must("snapshot delete s2");
-    assert_eq!(must(&machine, "ls /srv/tank/.zfs/snapshot | wc -l").out, "1\n");
+    assert_eq!(snapshots(&machine), 2);
     machine.end("TERM");
     must(&machine, STOCK);
-    is_served(&machine);
+    is_served("s1");
+    is_served("own");
+    machine.must("snapshot delete own");
+    assert_eq!(snapshots(&machine), 1);
+}
+
+#[test]
+fn a_volume_on_zfs_is_cloned_and_restored() {
+    if !is_release_11() {
+        return println!("GlusterFS 10 takes no snapshots on ZFS: this runs on 11");
+    }
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    for node in field.all() {
+        must(field.node(node), STAND_IN);
+        field.start(node);
+    }
+    field.form_pool(3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/tank/brick force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    must(&field.client, "echo one > /mnt/m/file");
+    let writer = Writer::begin(&field.client);
+    // The stand-in copies, and may meet a file that is just being renamed.
+    field.until("a snapshot", SETTLE, |field| {
+        field.gluster(2, "snapshot create s v no-timestamp").exit == 0
+    });
+    field.must(3, "snapshot activate s");
+    field.must(1, "snapshot clone c s");
+    field.must(1, "volume start c");
+    writer.end(&field.client);
+    must(&field.client, "echo two > /mnt/m/file; umount /mnt/m");
+    shows(&field.client, "c", "one");
+    field.must(1, "snapshot deactivate s");
+    // The second time the volume lies on a clone already.
+    for _ in 0..2 {
+        field.must(1, "volume stop v");
+        field.must(2, "snapshot restore s");
+        field.must(1, "volume start v");
+        shows(&field.client, "v", "one");
+        field.must(3, "snapshot create s v no-timestamp");
+        field.mount("v");
+        must(&field.client, "echo three > /mnt/m/file; umount /mnt/m");
+    }
+    field.until("the first snapshot is gone", SETTLE, |field| {
+        field.all().all(|node| snapshots(field.node(node)) == 0)
+    });
 }
