@@ -5,13 +5,16 @@
 use super::bricks::{PlacedBrick, WantedBricks, overridden, parse_bricks, refuse_former_files};
 use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus};
 use super::graphs::VolumeGraphs;
-use super::motion::{blame_new, expect_new, mark_new};
+use super::missing_mounts::refuse_mounts_without_server;
+use super::motion::{blame_new, by_node, expect_new, mark_new};
 use crate::model::{Brick, BrickSpec, Kind, Layout, Refusal, Status, Volume};
 use crate::ops::{
-    Access, AwaitClients, CommandHooks, Commit, FindOpenFile, Operation, PlanContext,
+    Access, AwaitClients, CommandHooks, Commit, FindOpenFile, JoiningBricks, Operation,
+    PlanContext, UnmarkBricks,
 };
 use crate::options::set_client_threads;
 use crate::rpc::Dict;
+use crate::store::Edit;
 use async_trait::async_trait;
 
 /// ADD_BRICK.
@@ -240,6 +243,9 @@ impl Operation for AddBrick {
         if raises && !self.force {
             self.check_up(cx, volume).await?;
         }
+        if !self.force {
+            refuse_mounts_without_server(cx, volume).await?;
+        }
         let lacks_quorum = raises && volume.is_started() && outgrows_quorum(volume, &layout);
         if lacks_quorum {
             refuse_open_files(cx, volume).await?;
@@ -270,11 +276,23 @@ impl Operation for AddBrick {
             expect_new(cx, &placed).await;
         }
         common::put_id(cx.view, &self.volume, reply);
-        Ok(Some(Commit {
-            note: overridden(&placed),
-            hooks: Some(CommandHooks::add_brick(&after.name, &cx.node.workdir)),
-            ..Commit::next_version(after)
-        }))
+        Ok(Some(commit(cx, volume, after, &placed)))
+    }
+}
+
+fn commit(cx: &PlanContext<'_>, before: &Volume, after: Volume, placed: &[PlacedBrick]) -> Commit {
+    let is_new = |at: &usize| before.bricks.iter().all(|old| old.id != after.bricks[*at].id);
+    let positions = (0..after.bricks.len()).filter(is_new).collect();
+    // An earlier version would look like a store that was set back.
+    let back = Volume { version: before.version + 2, ..before.clone() };
+    let unmark = |(node, bricks)| (node, UnmarkBricks { volume_id: before.id.0, bricks }.into());
+    Commit {
+        note: overridden(placed),
+        hooks: Some(CommandHooks::add_brick(&after.name, &cx.node.workdir)),
+        new_bricks: Some(JoiningBricks { volume: after.clone(), positions }),
+        if_failed: vec![Edit::PutVolume(Box::new(back))],
+        after_take_back: by_node(placed).into_iter().map(unmark).collect(),
+        ..Commit::next_version(after)
     }
 }
 

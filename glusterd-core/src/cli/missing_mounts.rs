@@ -1,12 +1,13 @@
-//! Mounts that have no connection to some bricks of their volume: files that move there are gone for them.
+//! Mounts that would not hear of a new brick, or have not: files that are made there or move there are gone for them.
 //!
 //! A member that seems to be off may be frozen or cut off, and its clients stay with it and hear of no new brick. So while a member
 //! is away the bricks are asked who is connected. At other times they are not: a mount of a folder reaches a new brick only after
 //! the rebalance, and behind NAT one machine may count as two. Stock's daemon never looks.
 
+use super::common::holders;
 use crate::health::MountsByBrick;
 use crate::model::{Brick, NodeId, Refusal, Volume};
-use crate::ops::{FindMounts, PlanContext};
+use crate::ops::{FindMounts, FindServed, PlanContext};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -34,17 +35,11 @@ pub async fn refuse_missing_mounts(
     after: &Volume,
     way_around: &str,
 ) -> Result<(), Refusal> {
-    let away = cx.view.others().find(|peer| !cx.view.alive.contains(&peer.id));
-    let Some(away) = away.and_then(|peer| peer.hostnames.first()) else { return Ok(()) };
-    let has_brick = |node: &NodeId| after.bricks.iter().any(|brick| brick.node == *node);
-    let mut nodes: Vec<NodeId> = cx.alive().into_iter().filter(has_brick).collect();
+    let Some(away) = first_away(cx) else { return Ok(()) };
+    let mut nodes = holders(cx.view, after);
     let (name, begun) = (&after.name, Instant::now());
     loop {
-        let found = cx.ask_all(nodes.clone(), FindMounts { volume: name.to_string() }).await;
-        let found: BTreeMap<NodeId, MountsByBrick> =
-            found.into_iter().filter_map(|(node, it)| Some((node, it.ok()?))).collect();
-        // Each further look would wait as long again for a node that does not answer.
-        nodes.retain(|node| found.contains_key(node));
+        let found = mounts_at_bricks(cx, after, &mut nodes).await;
         let Some(MissedSet { first_brick, machines }) = missed_set(after, &found) else {
             return Ok(());
         };
@@ -60,6 +55,65 @@ pub async fn refuse_missing_mounts(
         }
         tokio::time::sleep(PAUSE).await;
     }
+}
+
+/// # Errors
+/// A member is away, and for 15 seconds more machines have mounts at a brick than get the volume's volfile from the daemons that are here.
+pub async fn refuse_mounts_without_server(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+) -> Result<(), Refusal> {
+    let Some(away) = first_away(cx).filter(|_| volume.is_started()) else { return Ok(()) };
+    let mut nodes = holders(cx.view, volume);
+    let (name, begun) = (&volume.name, Instant::now());
+    loop {
+        let mounts = mounts_at_bricks(cx, volume, &mut nodes).await;
+        let served = cx.ask_all(cx.alive(), FindServed { volume: name.to_string() }).await;
+        // A daemon of a former build does not tell whom it serves.
+        let served: Option<Vec<_>> = served.into_iter().map(|(_, it)| it.ok()).collect();
+        let Some(served) = served else { return Ok(()) };
+        let machines = unserved(&mounts, &served.into_iter().flatten().collect());
+        if machines.is_empty() {
+            return Ok(());
+        }
+        if begun.elapsed() >= CONNECT_TIME {
+            return Err(Refusal::staged(format!(
+                "Mounts of {name} on {} seem to have no connection to a glusterd that is in the pool now, and would not hear of the new \
+                 bricks: they would miss files, or leave a new copy without what they write. They may get their volfiles from {away}, \
+                 which is away: bring glusterd back there, or mount from another node. 'force' goes on without them.",
+                machines.join(", ")
+            )));
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+fn first_away<'a>(cx: &PlanContext<'a>) -> Option<&'a String> {
+    cx.view.others().find(|peer| !cx.view.alive.contains(&peer.id))?.hostnames.first()
+}
+
+/// Nodes that do not answer are taken out of `nodes`: each further look would wait as long again for them.
+async fn mounts_at_bricks(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    nodes: &mut Vec<NodeId>,
+) -> BTreeMap<NodeId, MountsByBrick> {
+    let found = cx.ask_all(nodes.clone(), FindMounts { volume: volume.name.to_string() }).await;
+    let found: BTreeMap<NodeId, MountsByBrick> =
+        found.into_iter().filter_map(|(node, it)| Some((node, it.ok()?))).collect();
+    nodes.retain(|node| found.contains_key(node));
+    found
+}
+
+/// Addresses at the busiest brick that no daemon has seen, if that brick has more machines than are `served`. The numbers decide,
+/// since a machine may reach daemon and brick from different addresses.
+fn unserved<'a>(
+    mounts: &'a BTreeMap<NodeId, MountsByBrick>,
+    served: &BTreeSet<String>,
+) -> Vec<&'a str> {
+    let most = mounts.values().flat_map(BTreeMap::values).max_by_key(|machines| machines.len());
+    let most = most.filter(|machines| machines.len() > served.len()).into_iter().flatten();
+    most.filter(|at| !served.contains(*at)).take(NAMED_MAX).map(String::as_str).collect()
 }
 
 /// Machines are counted, not compared: one may reach each brick from another address. Of a set that does not answer nothing is known.
@@ -98,6 +152,19 @@ mod tests {
         let found = [(ME, answers.collect())].into();
         let missed = missed_set(&volume, &found);
         assert_eq!(missed.as_ref().map(|it| (&*it.first_brick.path, &it.machines[..])), want);
+    }
+
+    #[test]
+    fn machines_are_without_a_server_only_if_the_daemons_have_fewer() {
+        let check = |at_bricks: [&str; 2], served: &str, want: &[&str]| {
+            let set = |letters: &str| letters.chars().map(String::from).collect();
+            let bricks = ["/0", "/1"].map(String::from).into_iter().zip(at_bricks.map(set));
+            assert_eq!(unserved(&[(ME, bricks.collect())].into(), &set(served)), want);
+        };
+        check(["ab", "ab"], "ab", &[]);
+        check(["a", "ab"], "a", &["b"]);
+        check(["ab", "cd"], "ef", &[]);
+        check(["", ""], "", &[]);
     }
 
     #[test]

@@ -13,7 +13,9 @@ use super::last_copy::{refuse_last_copies, refuse_needed_fragments};
 use super::motion::{blame_new, mark_new};
 use super::replication::refuse_while_replicating;
 use crate::model::{Brick, BrickSpec, DefragStatus, Kind, NodeId, Refusal, Volume, overlaps};
-use crate::ops::{Access, Commit, GetStatus, Operation, PlanContext, RetireBrick, SuspendBrick};
+use crate::ops::{
+    Access, Commit, GetStatus, JoiningBricks, Operation, PlanContext, RetireBrick, SuspendBrick,
+};
 use crate::rpc::Dict;
 use crate::supervise::lost_disk;
 use async_trait::async_trait;
@@ -225,7 +227,8 @@ impl ReplaceBrick {
         refuse_needed_fragments(cx, volume, at).await?;
         let after = self.after(volume, at, &placed);
         self.mark(cx, &after, old, placed).await?;
-        Ok(Some(Commit::next_version(after)))
+        let new_bricks = Some(JoiningBricks { volume: after.clone(), positions: [at].into() });
+        Ok(Some(Commit { new_bricks, ..Commit::next_version(after) }))
     }
 
     /// Marks the new brick as the volume's, and a copy as empty.

@@ -21,7 +21,7 @@ use crate::mirror::{Loaded, Mirror};
 use crate::model::VolumeName;
 use crate::ops::{
     BeforeChanges, Clients, Converger, Engine, LocalNode, Mailbox, Marks, NodeInfo, PoolNodes,
-    Readers,
+    Readers, watch_for_newer_volumes,
 };
 use crate::rpc::callback::{CallbackProc, StatedumpReq};
 use crate::rpc::{Dict, Xdr};
@@ -114,6 +114,8 @@ impl DaemonParts {
         let DaemonParts { store, local, .. } = &parts;
         let notes = local.marks.left_over().await;
         parts.takeover(identity, loaded, &settings.coordinator.url).begin().await;
+        local.supervisor.newer_volumes.expect_answers();
+        tokio::spawn(watch_for_newer_volumes(local.clone()));
         tokio::spawn(local.marks.clone().keep(store.clone(), notes));
         tokio::spawn(remove_unowned(local.clone()));
         tokio::spawn(TaskTracker::new(store.clone(), parts.supervisor.clone()).run(unread));
@@ -282,9 +284,14 @@ fn written_down(
 
 fn specs(local: Arc<LocalNode>, members: Arc<Members>, reports: mpsc::Sender<Dict>) -> MirrorSpecs {
     let (store, converger) = (local.store.clone(), local.converger.clone());
+    let supervisor = local.supervisor.clone();
     MirrorSpecs {
         host: local.host.clone(),
         mirror: converger.mirror().clone(),
+        why_outdated: Arc::new(move |me, volume| {
+            let supervisor = supervisor.clone();
+            Box::pin(async move { supervisor.why_outdated(me, &volume).await })
+        }),
         view: Arc::new(move || converger.with_kept(&store.view())),
         catch_up: Arc::new(move || {
             let local = local.clone();
@@ -335,6 +342,14 @@ impl Clients for Connected {
             let asked = facts.volname.as_deref() == Some(volume);
             (asked && max < op_version).then(|| (connection.peer().to_string(), max))
         })
+    }
+
+    fn volfiles(&self) -> Vec<(String, Option<IpAddr>)> {
+        self.0
+            .list()
+            .into_iter()
+            .filter_map(|it| Some((it.facts().volname?, it.peer().ip())))
+            .collect()
     }
 
     fn dump_state(&self, volume: &str, at: &[IpAddr], pid: u32) {

@@ -66,7 +66,7 @@ impl JoinResponder {
         if !does {
             return Ok(format!(
                 "{why}\n\nWith --yes this node begins the pool now, with the {volumes} volume(s) of its \
-                 files. The others come to it by themselves once they can. Do it on one node alone: nodes \
+                 files. The others come to it by themselves once they can; one that still has a former store says what to do. Do it on one node alone: nodes \
                  that begin apart from each other have a configuration each."
             ));
         }

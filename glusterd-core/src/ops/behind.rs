@@ -25,12 +25,18 @@ impl PoolNodes {
         until: Instant,
     ) -> Result<(), Refusal> {
         let absent = view.others().map(|peer| peer.id).filter(|node| !view.alive.contains(node));
-        let ((held, silent), mut cut_off) = tokio::join!(
-            self.held_and_silent(view, until),
-            self.without_session(absent.collect(), until)
-        );
-        // A member keeps its session for some seconds after it has lost the coordination service.
-        cut_off.extend(self.without_session(silent, until).await);
+        let alive: Vec<NodeId> = view.alive.iter().copied().collect();
+        let ((mut held, silent), mut cut_off) =
+            tokio::join!(self.held_and_silent(&alive, until), async {
+                self.without_session(self.running(absent.collect(), until).await).await
+            });
+        // A member that has lost the coordination service keeps its session for as long as `session_ttl_s` says. One that was
+        // just being restarted answers the second time.
+        let silent = self.running(silent, until).await;
+        self.without_session(silent.clone()).await;
+        let (held_too, still_silent) = self.held_and_silent(&silent, until).await;
+        held.extend(held_too);
+        cut_off.extend(still_silent);
         let (nodes, state, advice) = match (held.is_empty(), cut_off.is_empty()) {
             (true, true) => return Ok(()),
             (false, _) => (held, "and waits for a decision", "'glusterd health' says which"),
@@ -49,30 +55,36 @@ impl PoolNodes {
         )))
     }
 
-    /// Of the members with a session: those that go by another state than the coordination service has, and those that do not
-    /// answer through it.
-    async fn held_and_silent(&self, view: &View, until: Instant) -> (Vec<NodeId>, Vec<NodeId>) {
-        let requests: Vec<_> =
-            view.alive.iter().map(|node| (*node, NodeRequest::GetMachine)).collect();
+    /// Of `nodes`: those that go by another state than the coordination service has, and those that do not answer through it.
+    async fn held_and_silent(
+        &self,
+        nodes: &[NodeId],
+        until: Instant,
+    ) -> (Vec<NodeId>, Vec<NodeId>) {
+        let requests: Vec<_> = nodes.iter().map(|node| (*node, NodeRequest::GetMachine)).collect();
         let responses = self.send(&requests, until.min(Instant::now() + ANSWER_TIMEOUT)).await;
         let (mut held, mut silent) = (Vec::new(), Vec::new());
-        for (node, response) in view.alive.iter().zip(responses) {
+        for (node, response) in nodes.iter().zip(responses) {
             match response {
                 NodeResponse::Machine(facts) if facts.is_held => held.push(*node),
-                NodeResponse::Silent(_) if *node != view.me => silent.push(*node),
+                NodeResponse::Silent(_) if *node != self.local.me() => silent.push(*node),
                 _ => {}
             }
         }
         (held, silent)
     }
 
-    /// Those of `nodes` whose daemons answer and have no session. One that has just started is waited for.
-    async fn without_session(&self, nodes: Vec<NodeId>, until: Instant) -> Vec<NodeId> {
+    /// Those of `nodes` whose daemons answer at their port.
+    async fn running(&self, nodes: Vec<NodeId>, until: Instant) -> Vec<NodeId> {
         let until = until.min(Instant::now() + ANSWER_TIMEOUT);
         let looks = nodes
             .into_iter()
             .map(async |node| self.local.facts_of(node, until).await.map(|_| node));
-        let mut running: Vec<NodeId> = join_all(looks).await.into_iter().flatten().collect();
+        join_all(looks).await.into_iter().flatten().collect()
+    }
+
+    /// Those of `running` that have no session. One that has just started is waited for.
+    async fn without_session(&self, mut running: Vec<NodeId>) -> Vec<NodeId> {
         let mut views = self.local.store.subscribe();
         let are_all_back = views.wait_for(|now| {
             running.retain(|node| !now.view.alive.contains(node));

@@ -1,6 +1,7 @@
 //! A command under way: what it is given while it decides, and the change it decides on.
 
 use super::command_hooks::CommandHooks;
+use super::new_bricks::JoiningBricks;
 use super::patience::CLI_TIMEOUT;
 use super::request::{NodeRequest, Request};
 use super::response::{NodeError, NodeResponse};
@@ -129,6 +130,8 @@ pub struct Commit {
     /// Committed instead when a node reports a failure: `volume start` whose brick does not come up leaves the
     /// volume as it was.
     pub if_failed: Vec<Edit>,
+    /// The command fails if one of these does not start. `if_failed` is committed only if they can have taken no files.
+    pub new_bricks: Option<JoiningBricks>,
     /// Sent after a change was taken back.
     pub after_take_back: Vec<(NodeId, NodeRequest)>,
     /// A failure with this text in it fails the command, though the change stands.

@@ -310,6 +310,11 @@ impl Converger {
         }
     }
 
+    /// Has all clients fetch their volfiles again.
+    pub(super) fn announce_to_clients(&self) {
+        (self.announce)(Readers::Others);
+    }
+
     /// Should nobody else say that they run.
     fn announce_at_last(self: &Arc<Self>, volume: &VolumeName, view: &View) {
         let now = view.volumes.get(volume).map_or(u32::MAX, |volume| volume.version);

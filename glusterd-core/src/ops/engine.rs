@@ -2,30 +2,25 @@
 //!
 //! Bounded throughout: retries after a lost race, and the whole command by the time that the CLI waits.
 
-use super::command::{Access, Commit, NodeInfo, NodeRequests, Operation, PlanContext};
-use super::committed::{CommittedChange, NodeFailed};
-use super::concerned::Concerned;
+use super::command::{Access, NodeInfo, NodeRequests, Operation, PlanContext};
 use super::direct::DirectNodes;
 use super::node::CATCH_UP;
 use super::node_hooks::PreHooksRun;
 use super::patience::time_for;
 use super::pool_nodes::PoolNodes;
 use super::refusals::{
-    Away, busy, not_ready, not_taken_back, refuse_beside_stock, refuse_without_quorum, refused,
-    unconverged_text, unreachable, with_exchange,
+    Away, busy, not_ready, refuse_beside_stock, refuse_without_quorum, refused, unreachable,
+    with_exchange,
 };
-use super::request::{NodeRequest, RemoveUnowned};
+use super::request::NodeRequest;
 use crate::membership::Trouble;
 use crate::model::{NodeId, Refusal};
 use crate::rpc::Dict;
 use crate::store::history::ChangeAuthor;
-use crate::store::{
-    CommitError, Edit, Freshness, Readiness, Store, VersionedView, View, abandoned,
-};
+use crate::store::{CommitError, Freshness, Readiness, Store, VersionedView, View};
 use crate::supervise::Turns;
 use coord_api::{Health, Revision};
 use futures_util::future::BoxFuture;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
@@ -38,14 +33,12 @@ const COMPARISON_TIMEOUT: Duration = Duration::from_secs(45);
 const NEWER_VIEW_TIMEOUT: Duration = Duration::from_secs(5);
 /// Losing a leader and finding another one takes less, on every service.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
-/// At taking back a change that a node could not carry out.
-const TAKE_BACK_ATTEMPTS: usize = 4;
 
 #[derive(derive_more::Debug)]
 #[debug("Engine({node:?})")]
 pub struct Engine {
-    store: Arc<Store>,
-    nodes: Arc<PoolNodes>,
+    pub(super) store: Arc<Store>,
+    pub(super) nodes: Arc<PoolNodes>,
     node: NodeInfo,
     queues: Turns<String>,
     trouble: Option<Trouble>,
@@ -260,7 +253,7 @@ impl Engine {
 
     /// A service that has just gone may be choosing another leader; one that is away longer is not
     /// waited for.
-    async fn current_again(&self, until: Instant) -> Option<VersionedView> {
+    pub(super) async fn current_again(&self, until: Instant) -> Option<VersionedView> {
         let left = ELECTION_TIMEOUT.checked_sub(self.store.away_for().unwrap_or_default())?;
         let until = until.min(Instant::now() + left);
         let mut health = self.store.coordinator().health();
@@ -275,122 +268,11 @@ impl Engine {
         }
     }
 
-    async fn converge(
-        &self,
-        author: &ChangeAuthor,
-        revision: Revision,
-        commit: Commit,
-        before: &VersionedView,
-        pre_hooks: &PreHooksRun,
-        until: Instant,
-    ) -> Result<String, Refusal> {
-        let me = before.view.me;
-        let then: Vec<_> = commit.then.iter().map(|request| (me, request.clone())).collect();
-        self.nodes.send_all(&then, until).await;
-        let mut first = commit.first.clone();
-        first.extend(removals(&before.view, &commit.edits, revision));
-        let change = CommittedChange {
-            revision,
-            volumes: &commit.converge,
-            concerned: Concerned::by(&commit.edits, &before.view),
-            first: &first,
-            hooks: commit.hooks.as_ref(),
-            are_pre_hooks_done: pre_hooks.is_everywhere,
-        };
-        let failed = self.nodes.converge(&change, until).await;
-        let left = until.saturating_duration_since(Instant::now());
-        let after = self.store.wait_for(revision, left).await;
-        if !failed.is_empty() && !commit.if_failed.is_empty() {
-            let now = after.unwrap_or_else(|| self.store.versioned_view());
-            let mut text = unconverged_text(&now.view, &failed);
-            if let Err(why) = self.take_back(author, now, &commit, until).await {
-                tracing::warn!(why, "a change that a node could not carry out is not taken back");
-                text += &not_taken_back(&why);
-            }
-            return Err(Refusal::staged(text));
-        }
-        if let Some(hooks) = &commit.hooks {
-            self.nodes.local.post_hooks(hooks.event, &hooks.post, true);
-        }
-        for event in &commit.events {
-            self.nodes.local.host.tell_operators(event);
-        }
-        let fatal = |(_, text): &&NodeFailed| commit.fatal.is_some_and(|part| text.contains(part));
-        match failed.iter().find(fatal) {
-            Some((_, text)) => Err(Refusal::staged(text.clone())),
-            None => Ok(commit.note.unwrap_or_default()),
-        }
-    }
-
-    /// Commits the plan's way back. The error says why the change stays, or may stay.
-    async fn take_back(
-        &self,
-        author: &ChangeAuthor,
-        mut now: VersionedView,
-        commit: &Commit,
-        until: Instant,
-    ) -> Result<(), String> {
-        let command = format!("{} (taken back: a node could not do it)", author.command);
-        let author = ChangeAuthor { command, ..author.clone() };
-        let mut attempts = 0;
-        let revision = loop {
-            if !is_as_made(&commit.edits, &now.view) {
-                return Err("somebody has gone on from it".to_owned());
-            }
-            let at = self.nodes.local.host.unix_time_s();
-            let error = match self.store.commit_noted(&now, &commit.if_failed, &author, at).await {
-                Ok(revision) => break revision,
-                Err(error @ CommitError::Unknown(_)) => {
-                    return Err(format!("{error}, so it may have been after all"));
-                }
-                Err(error) => error,
-            };
-            attempts += 1;
-            // What has failed on a node, as a full disk, may have cost the service its leader too.
-            if attempts == TAKE_BACK_ATTEMPTS {
-                return Err(error.to_string());
-            }
-            self.newer_than(&now, until).await;
-            now = self.current_again(until).await.ok_or_else(|| error.to_string())?;
-        };
-        let change = CommittedChange {
-            revision,
-            volumes: &commit.converge,
-            concerned: Concerned::by(&commit.if_failed, &now.view),
-            first: &[],
-            hooks: None,
-            are_pre_hooks_done: false,
-        };
-        self.nodes.converge(&change, until).await;
-        self.nodes.send_all(&commit.after_take_back, until).await;
-        Ok(())
-    }
-
     /// Waits for the view that made a commit fail; its event may still be on the way. Not for long:
     /// a conflict that no view explains is tried again.
-    async fn newer_than(&self, versioned: &VersionedView, until: Instant) {
+    pub(super) async fn newer_than(&self, versioned: &VersionedView, until: Instant) {
         let is_newer = |now: &View| now.revision > versioned.view.revision;
         let until = until.min(Instant::now() + NEWER_VIEW_TIMEOUT);
         let _either_way_the_plan_is_made_anew = self.store.shows(until, is_newer).await;
     }
-}
-
-/// Whether nobody has changed what the edits have made.
-fn is_as_made(edits: &[Edit], view: &View) -> bool {
-    let (volumes, snapshots) = (&view.volumes, &view.snapshots);
-    edits.iter().all(|edit| match edit {
-        Edit::PutVolume(made) => volumes.get(&made.name).is_some_and(|now| **now == **made),
-        Edit::PutSnapshot(made) => snapshots.get(&made.name).is_some_and(|now| **now == **made),
-        _ => true,
-    })
-}
-
-/// Brick snapshots that the change has left without a volume go before the user is answered, where a node is
-/// up; what stays is removed as upkeep.
-fn removals(view: &View, edits: &[Edit], revision: Revision) -> Vec<(NodeId, NodeRequest)> {
-    let unowned = abandoned(view, edits).filter(|unowned| unowned.are_to_go());
-    let Some(unowned) = unowned else { return Vec::new() };
-    let nodes: BTreeSet<NodeId> = unowned.bricks.iter().map(|brick| brick.node).collect();
-    let remove = RemoveUnowned { id: unowned.id, since: revision.0 };
-    nodes.intersection(&view.alive).map(|node| (*node, remove.clone().into())).collect()
 }

@@ -3,6 +3,7 @@
 //! A command decides, the engine acts. There is no undo: before the commit nothing has happened that
 //! matters, after it nodes converge however often they crash.
 
+mod after_commit;
 mod behind;
 mod changed;
 mod command;
@@ -21,6 +22,7 @@ mod kept;
 mod mailbox;
 mod marks;
 mod message;
+mod new_bricks;
 mod node;
 mod node_ganesha;
 mod node_heal;
@@ -37,6 +39,7 @@ mod node_snapshots;
 mod node_system;
 mod node_upkeep;
 mod other_stores;
+mod outdated;
 mod patience;
 mod pool_nodes;
 mod progress;
@@ -64,8 +67,10 @@ pub use ganesha::GaneshaStep;
 pub use kept::CATCH_UP_TIME;
 pub use mailbox::Mailbox;
 pub use marks::Marks;
+pub use new_bricks::JoiningBricks;
 pub use node::{Clients, LocalNode};
 pub use other_stores::hold_beside_other_stores;
+pub use outdated::watch_for_newer_volumes;
 pub use patience::CLI_LONG_TIMEOUT;
 pub use pool_nodes::PoolNodes;
 pub use progress::NodeProgress;

@@ -30,6 +30,9 @@ pub trait Clients: std::fmt::Debug + Send + Sync + 'static {
     /// A connected client of the volume below the op-version, as `HOST:ID` and its version.
     fn older_than(&self, volume: &str, op_version: u32) -> Option<(String, u32)>;
 
+    /// The id of the volfile that each connected process has got, and its address unless it comes by the unix socket.
+    fn volfiles(&self) -> Vec<(String, Option<IpAddr>)>;
+
     /// Asks the clients at these addresses for a state dump; the one with process `pid` writes it.
     fn dump_state(&self, volume: &str, at: &[IpAddr], pid: u32);
 }

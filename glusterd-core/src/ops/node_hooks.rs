@@ -4,6 +4,7 @@ use super::command_hooks::CommandHooks;
 use super::node::LocalNode;
 use super::pool_nodes::PoolNodes;
 use super::request::RunPreHooks;
+use super::response::NodeResponse;
 use crate::host::{HOOK_EVENTS, HookRun, Phase, has_scripts};
 use crate::model::NodeId;
 use tokio::time::Instant;
@@ -41,7 +42,10 @@ impl PoolNodes {
         if is_everywhere {
             let request = RunPreHooks { event: event.to_owned(), arguments: hooks.pre.clone() };
             // A script that fails or hangs stops no command, as in stock. An older build runs them after the commit.
-            self.mailbox.tell(&request.into(), others, until).await;
+            let responses = self.mailbox.tell(&request.into(), others, until).await;
+            for why in responses.into_iter().filter_map(NodeResponse::failure) {
+                tracing::warn!(event, why, "a node may not have run its pre hook scripts");
+            }
         }
         *done = PreHooksRun { hooks: Some(hooks.clone()), is_everywhere };
     }

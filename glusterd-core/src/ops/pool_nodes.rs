@@ -94,13 +94,12 @@ impl PoolNodes {
                 _ => {}
             }
         }
-        self.announce_growth(change.volumes, until).await;
         failed
     }
 
     /// Bricks that joined run on every node that is up: now clients hear of them, whichever node they
     /// listen to. A node that does not hear this announces them a while later.
-    async fn announce_growth(&self, volumes: &[VolumeName], until: Instant) {
+    pub(super) async fn announce_growth(&self, volumes: &[VolumeName], until: Instant) {
         let held =
             |name: &VolumeName| Some((name.to_string(), self.local.converger.held_at(name)?));
         let volumes: Vec<(String, u32)> = volumes.iter().filter_map(held).collect();

@@ -18,8 +18,9 @@ use crate::model::{Brick, Volume};
 use crate::options::NodeFacts;
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
-use crate::supervise::BrickWorker;
+use crate::supervise::{BrickWorker, VolumeBricks};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 /// A request that names its response.
@@ -190,6 +191,11 @@ requests! {{
     FragmentVersions: GetFragmentVersions { path: String, gfids: Option<Vec<Uuid>>, } -> FragmentVersions;
     /// Which machines have mounts at the volume's bricks here?
     FindMounts: FindMounts { volume: String, } -> MountsByBrick;
+    /// Which machines have their volfile of the volume from the daemon here?
+    FindServed: FindServed { volume: String, } -> BTreeSet<String>;
+    /// Which of the volumes with these ids does the node know in a later version? None, if it uses the coordination service with the
+    /// id `unless_in`.
+    NewerVolumes: FindNewerVolumes { versions: BTreeMap<Uuid, u32>, unless_in: Option<Uuid>, } -> Vec<VolumeBricks>;
     /// Name a file that a client has open on this brick, or opens soon.
     FindOpenFile: FindOpenFile { volume: String, path: String, } -> Option<String>;
     /// Make the other copies remember, through a mount of `volfile`, that the bricks with these ids lack

@@ -61,7 +61,6 @@ impl LocalNode {
             NodeRequest::WriteState(r) => response(r, self.write_state(r).await),
             NodeRequest::Quota(r) => response(r, self.change_quota(&r.volume, &r.ask).await),
             NodeRequest::ChangeIdentity(r) => response(r, self.change_identity(r.node).await),
-            // Nodes that are probed or detached.
             NodeRequest::FindPeer(r) => response(r, self.find_peer(&r.host).await),
             NodeRequest::AwaitPeer(r) => done(self.await_peer(NodeId(r.node), until)).await,
             NodeRequest::AwaitGone(r) => done(self.await_gone(r, until)).await,
@@ -73,6 +72,7 @@ impl LocalNode {
             NodeRequest::MarkEmpty(r) => response(r, self.mark_empty(&r.paths).await),
             NodeRequest::ExpectBricks(r) => done(async { self.expect_bricks(&r.paths) }).await,
             NodeRequest::FindMounts(r) => response(r, self.find_mounts(&r.volume).await),
+            NodeRequest::FindServed(r) => response(r, Ok(self.find_served(&r.volume))),
             NodeRequest::FindUnhealed(r) => response(r, self.find_unhealed(r).await),
             NodeRequest::FragmentVersions(r) => response(r, self.fragment_versions(r).await),
             NodeRequest::FindOpenFile(r) => response(r, Ok(self.find_open_file(r).await)),
@@ -90,8 +90,8 @@ impl LocalNode {
             NodeRequest::QuotaUsage(r) => response(r, self.quota_usage(&r.volume).await),
             NodeRequest::HealTool(r) => response(r, self.run_heal_tool(r).await),
             NodeRequest::GetMachine => response(&GetMachine, Ok(self.machine_facts().await)),
+            NodeRequest::NewerVolumes(r) => response(r, Ok(self.newer_volumes(r))),
             NodeRequest::GetRoots => response(&GetRoots, Ok(self.brick_roots().await)),
-            // Snapshots.
             NodeRequest::PlanSnapshot(r) => response(r, self.plan_snapshot(r).await),
             NodeRequest::ClaimBricks(r) => response(r, self.claim_bricks(&r.record, until).await),
             NodeRequest::GiveUpBricks(r) => done(self.give_up_bricks(r.id)).await,

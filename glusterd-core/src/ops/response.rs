@@ -9,8 +9,9 @@ use crate::host::{BrickPlace, FragmentVersions, FsDetail, PlannedSnapshot};
 use crate::model::{Brick, BrickMount, Counts, DefragStatus, errno};
 use crate::options::NodeFacts;
 use crate::rpc::Dict;
-use crate::supervise::{BrickWorker, ServiceKind};
+use crate::supervise::{BrickWorker, ServiceKind, VolumeBricks};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// Any response, as it travels.
@@ -38,6 +39,8 @@ pub enum NodeResponse {
     Machine(MachineFacts),
     Fragments(FragmentVersions),
     Mounts(MountsByBrick),
+    Machines(BTreeSet<String>),
+    Volumes(Vec<VolumeBricks>),
     /// The node says no, in stock's words.
     Refused {
         text: String,
@@ -145,7 +148,9 @@ bodies!(
     Setting(SettingCheck),
     Machine(MachineFacts),
     Fragments(FragmentVersions),
-    Mounts(MountsByBrick)
+    Mounts(MountsByBrick),
+    Machines(BTreeSet<String>),
+    Volumes(Vec<VolumeBricks>)
 );
 
 impl ResponseBody for () {

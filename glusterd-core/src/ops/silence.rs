@@ -27,6 +27,7 @@ pub(super) fn bounded(request: &NodeRequest, until: Instant) -> Instant {
         | NodeRequest::FragmentVersions(_)
         | NodeRequest::FindOpenFile(_)
         | NodeRequest::FindMounts(_)
+        | NodeRequest::FindServed(_)
         | NodeRequest::CheckEncryption(_)
         | NodeRequest::Locate(_) => LOOK_PART,
         _ => return until,

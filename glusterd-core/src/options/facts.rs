@@ -36,7 +36,7 @@ impl NodeFacts {
     pub fn check_rdma(&self) -> Result<(), String> {
         match self.lacks_rdma {
             true => Err("The installed GlusterFS has no transport-type rdma: bricks would not \
-                         start. Use tcp or tcp,rdma."
+                         start. Use tcp."
                 .into()),
             false => Ok(()),
         }

@@ -17,7 +17,7 @@ use super::registry::Connection;
 use crate::host::Host;
 use crate::membership::AddressOwner;
 use crate::mirror::Mirror;
-use crate::model::{OP_VERSION_10, Release, Volume, VolumeSnapshot, daemon_port};
+use crate::model::{NodeId, OP_VERSION_10, Release, Volume, VolumeSnapshot, daemon_port};
 use crate::options::admits;
 use crate::rpc::Dict;
 use crate::store::View;
@@ -30,7 +30,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, mpsc};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 use uuid::Uuid;
 
@@ -38,6 +38,10 @@ use uuid::Uuid;
 const VOLFILE_BYTES_MAX: u64 = 32 << 20;
 /// For finding out from which of its addresses this machine reaches the bricks.
 const WAYS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A node that has just started has caught up with the coordination service by then.
+const OUTDATED_TIMEOUT: Duration = Duration::from_secs(10);
+const OUTDATED_PAUSE: Duration = Duration::from_millis(200);
 
 /// Anybody can ask for a volfile, so filters run for one request at a time.
 static FILTER_TURN: Mutex<()> = Mutex::const_new(());
@@ -50,6 +54,10 @@ pub type CatchUp = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// Whether a machine of the pool is at an address.
 pub type FindAddressOwner = Arc<dyn Fn(IpAddr) -> BoxFuture<'static, AddressOwner> + Send + Sync>;
+
+/// Why the clients of a volume get no volfile from this node, whose uuid comes first.
+pub type WhyOutdated =
+    Arc<dyn Fn(NodeId, Arc<Volume>) -> BoxFuture<'static, Option<String>> + Send + Sync>;
 
 /// Who asks for a volfile.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,6 +79,7 @@ pub struct MirrorSpecs {
     pub caught_up: Mutex<Option<Instant>>,
     pub host: Arc<dyn Host>,
     pub mirror: Mirror,
+    pub why_outdated: WhyOutdated,
     pub address_owner: FindAddressOwner,
     /// Takes what rebalance processes say; when it is full a report is lost, which costs
     /// nothing: they are asked for their status too.
@@ -101,6 +110,28 @@ impl MirrorSpecs {
             true if from.origin() == Origin::Own => VolfileReader::Root,
             true => VolfileReader::User,
             false => VolfileReader::Remote(ip),
+        }
+    }
+
+    /// Waits while the id is of a client's volfile with bricks that are out of date.
+    ///
+    /// # Errors
+    /// It stays so; the text says who knows better.
+    async fn await_current(&self, id: &str) -> Result<(), String> {
+        let until = tokio::time::Instant::now() + OUTDATED_TIMEOUT;
+        loop {
+            let Some(VolfileTarget::Volume { volume, spec: volgen::Spec::Client { .. }, .. }) =
+                self.look_up(id, false)
+            else {
+                return Ok(());
+            };
+            let Some(why) = (self.why_outdated)((self.view)().me, volume).await else {
+                return Ok(());
+            };
+            if tokio::time::Instant::now() >= until {
+                return Err(why);
+            }
+            sleep(OUTDATED_PAUSE).await;
         }
     }
 
@@ -243,6 +274,12 @@ impl VolfileSource for MirrorSpecs {
         from: &Connection,
         op_version_max: u32,
     ) -> Option<ServedVolfile> {
+        if let Err(why) = self.await_current(id).await {
+            warn!(id, peer = %from.peer(), "a client gets no volfile here: {why}");
+            // A new mount fails either way. One that runs goes on to its next server when the connection ends.
+            from.close();
+            return None;
+        }
         let target = self.target(id, self.reader(from).await).await?;
         let (path, pid_file) = self.locate(&target);
         let without_file = self.for_former_release(&target, op_version_max);
@@ -392,7 +429,19 @@ mod tests {
             Box::pin(std::future::ready(address_owner))
         });
         let (host, mirror, caught_up) = (Arc::new(host), Mirror::new("/w", None), Mutex::default());
-        (MirrorSpecs { view, catch_up, caught_up, host, mirror, address_owner, reports }, heard)
+        (
+            MirrorSpecs {
+                view,
+                catch_up,
+                caught_up,
+                host,
+                mirror,
+                why_outdated: Arc::new(|_, _| Box::pin(async { None })),
+                address_owner,
+                reports,
+            },
+            heard,
+        )
     }
 
     async fn check(files: &[&str], id: &str, from: Connection, expected: Option<&str>) {

@@ -121,6 +121,7 @@ impl Supervisor {
                 running
             }
             None => {
+                self.refuse_replaced(volume, brick).await?;
                 self.refuse_served(brick, &pid_file).await?;
                 // A folder in memory may be there in its place, which a forced start has marked.
                 self.mount_brick(view, volume, brick).await?;

@@ -19,7 +19,9 @@ mod counting;
 mod index_heal;
 mod launch;
 mod mounts;
+mod newer_volumes;
 mod notices;
+mod outdated_work;
 pub mod ports;
 mod process_client;
 mod process_work;
@@ -47,6 +49,7 @@ mod turns;
 
 pub use brick_work::{LOST_DISK, lost_disk};
 pub use launch::{LaunchSettings, ValgrindTool, server_port};
+pub use newer_volumes::{MemberVolumes, VolumeBricks};
 pub use process_client::{ProcessCall, ProcessClient, SocketClient};
 pub use rebalance::{COMMAND_STATUS, COMMAND_STOP, task_of};
 pub use record::{BrickKey, Running};

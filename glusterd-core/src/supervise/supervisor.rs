@@ -2,6 +2,7 @@
 
 use super::counters::TaskCounters;
 use super::launch::LaunchSettings;
+use super::newer_volumes::NewerVolumes;
 use super::ports::Ports;
 use super::process_client::{ProcessCall, ProcessClient};
 use super::rebalance::RebalanceRecord;
@@ -90,6 +91,7 @@ pub struct Supervisor {
     pub(super) tasks: Mutex<Vec<AbortOnDropHandle<()>>>,
     /// A volume's processes are changed by one task at a time.
     pub(super) turns: Turns<VolumeName>,
+    pub newer_volumes: NewerVolumes,
     changed: watch::Sender<u64>,
 }
 
@@ -122,6 +124,7 @@ impl Supervisor {
             watched: Mutex::default(),
             tasks: Mutex::default(),
             turns: Turns::default(),
+            newer_volumes: NewerVolumes::default(),
             changed: watch::Sender::new(0),
         });
         let follower = tokio::spawn(Supervisor::follow_ports(Arc::downgrade(&supervisor)));

@@ -350,3 +350,36 @@ fn bricks_leave_when_their_new_copy_is_healed() {
     });
     assert_eq!(field.node(3).read("/srv/b/v/probe"), "x\n");
 }
+
+/// Each node has one port for bricks, but for node1.
+#[test]
+fn a_set_whose_bricks_do_not_start_is_taken_out_before_mounts_hear_of_it() {
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    for node in [2, 3] {
+        let one_port = "sed 's/option max-port.*/option max-port 49152/' /etc/glusterfs/glusterd.vol > /run/glusterd.vol && \
+                        mount --bind /run/glusterd.vol /etc/glusterfs/glusterd.vol";
+        assert_eq!(field.node(node).sh(one_port).exit, 0);
+    }
+    field.all().for_each(|node| field.start(node));
+    field.form_pool(3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let writer = Writer::begin(&field.client);
+    let refused = field.gluster(1, "volume add-brick v node{1,2,3}:/srv/b/more force");
+    assert!(refused.exit != 0 && refused.err.contains("ports in the range"), "{refused:?}");
+    assert!(!field.must(2, "volume info v").contains("more"));
+    assert_eq!(field.node(1).sh("pgrep -c glusterfsd").out, "1\n");
+    let made = field
+        .client
+        .sh("set -e; for n in $(seq 20); do mkdir /mnt/m/d$n; echo x > /mnt/m/f$n; done");
+    assert_eq!(made.exit, 0, "{made:?}");
+    // A copy stays, since mounts have heard of it at once.
+    let refused =
+        field.gluster(1, "volume replace-brick v node1:/srv/b/v node2:/srv/b/other commit force");
+    assert!(
+        refused.exit != 0 && refused.err.contains("do not run: node2:/srv/b/other"),
+        "{refused:?}"
+    );
+    writer.end(&field.client);
+}

@@ -58,6 +58,17 @@ fn no_brick_is_added_while_a_member_runs_without_the_service() {
     field.must(1, add);
 }
 
+#[test]
+fn a_long_session_does_not_hide_that_a_member_has_lost_the_service() {
+    let field = Field::pool(Plan { session_ttl_s: 120, ..Plan::of(Backend::Etcd, 3) }, 3);
+    field.must(1, "volume create v node1:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.close_port_from(3, 2379);
+    let refused = field.gluster(1, "volume add-brick v node2:/srv/b/v force");
+    assert!(refused.exit != 0 && refused.err.contains("runs on node3 without"), "{refused:?}");
+    assert!(!field.must(1, "volume info v").contains("node2:"));
+}
+
 /// To the pool, a server of volfiles that is frozen, or cut off both ways, looks like one that is dead.
 #[test]
 fn no_file_moves_to_a_brick_that_a_mount_has_not_heard_of() {
@@ -75,6 +86,11 @@ fn no_file_moves_to_a_brick_that_a_mount_has_not_heard_of() {
     assert_eq!(field.client.sh("for n in $(seq 40); do echo x > /mnt/m/f$n; done").exit, 0);
     assert_eq!(field.node(3).sh("kill -STOP $(cat /run/glusterd.pid)").exit, 0);
     field.until("it is away", SETTLE, |field| field.connected(1) == 1);
+    let refused = field.gluster(1, "volume add-brick v node2:/srv/b/v").err;
+    assert!(
+        refused.contains("no connection to a glusterd") && refused.contains("node3"),
+        "{refused}"
+    );
     field.must(1, "volume add-brick v node2:/srv/b/v force");
     let lines = ["volume rebalance v start", "volume remove-brick v node1:/srv/b/v start"];
     for line in lines {
@@ -85,6 +101,10 @@ fn no_file_moves_to_a_brick_that_a_mount_has_not_heard_of() {
     assert_eq!(readable(), "40\n");
     assert_eq!(field.client.sh("umount /mnt/m").exit, 0);
     mount("node1");
+    // Mounts that have a daemon hold up nothing, by whatever way they reach it.
+    assert_eq!(field.node(2).sh("mount -t glusterfs localhost:/v /mnt/m").exit, 0);
+    let other = field.gluster(1, "volume add-brick v node2:/srv/b/v/inside").err;
+    assert!(other.contains("/srv/b/v/inside"), "{other}");
     field.must(1, lines[1]);
     field.until("the files have moved", SETTLE, |field| {
         field.gluster(1, "volume remove-brick v node1:/srv/b/v status").out.contains("completed")

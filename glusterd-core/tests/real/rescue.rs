@@ -340,3 +340,33 @@ fn a_member_without_its_store_follows_no_stranger_while_another_member_runs() {
     assert!(refused.exit != 0 && refused.err.contains("another store, says node1"), "{refused:?}");
     assert!(!field.gluster(4, "volume list").out.contains("v\n"));
 }
+
+/// node1 was the only master. It comes back with its store, after the pool has begun anew and has replaced its brick.
+#[test]
+fn a_master_that_returns_to_a_pool_begun_anew_serves_no_replaced_brick() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 2);
+    field.must(1, "volume create v replica 2 node{1,2}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.must(1, "volume create w node2:/srv/b/w force");
+    field.must(1, "volume start w");
+    field.cut_power(1);
+    field.kill(2);
+    field.node(2).sh("rm -r /var/lib/glusterd/coordination/local");
+    field.start(2);
+    assert_eq!(field.node(2).sh("glusterd coordinator begin --yes").exit, 0);
+    field.must(2, "peer probe node3");
+    field.must(2, "volume replace-brick v node1:/srv/b/v node3:/srv/b/v commit force");
+    field.must(2, "volume add-brick w node3:/srv/b/w force");
+    field.start(1);
+    field.mount("v");
+    let copy = |node: usize| field.node(node).sh("cat /srv/b/v/probe").out;
+    assert_eq!(copy(1), "");
+    field.until("the new brick has the file", SETTLE, |field| {
+        field.gluster(2, "volume heal v");
+        copy(3) == "x\n"
+    });
+    assert_eq!(field.client.sh("umount /mnt/m").exit, 0);
+    assert_ne!(field.client.sh("mount -t glusterfs node1:/w /mnt/m").exit, 0);
+    let log = field.node(1).read("/var/log/glusterfs/glusterd.log");
+    assert!(log.contains("node2 has a later version of w"), "{log}");
+}

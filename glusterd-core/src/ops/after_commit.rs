@@ -1,0 +1,170 @@
+//! What follows a commit: the nodes bring themselves in line, and a change that they cannot carry out is taken back.
+
+use super::command::{Commit, NodeRequests};
+use super::committed::{CommittedChange, NodeFailed};
+use super::concerned::Concerned;
+use super::engine::Engine;
+use super::new_bricks::{DownBricks, JoiningBricks};
+use super::node_hooks::PreHooksRun;
+use super::pool_nodes::PoolNodes;
+use super::refusals::{not_taken_back, unconverged_text};
+use super::request::{GetStatus, NodeRequest, RemoveUnowned};
+use super::response::NodeStatus;
+use crate::model::{NodeId, Refusal};
+use crate::store::history::ChangeAuthor;
+use crate::store::{CommitError, Edit, VersionedView, View, abandoned};
+use coord_api::Revision;
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::time::Instant;
+
+/// At taking back a change that a node could not carry out.
+const TAKE_BACK_ATTEMPTS: usize = 4;
+
+impl Engine {
+    /// Returns the command's note.
+    pub(super) async fn converge(
+        &self,
+        author: &ChangeAuthor,
+        revision: Revision,
+        commit: Commit,
+        before: &VersionedView,
+        pre_hooks: &PreHooksRun,
+        until: Instant,
+    ) -> Result<String, Refusal> {
+        let me = before.view.me;
+        let then: Vec<_> = commit.then.iter().map(|request| (me, request.clone())).collect();
+        self.nodes.send_all(&then, until).await;
+        let mut first = commit.first.clone();
+        first.extend(removals(&before.view, &commit.edits, revision));
+        let change = CommittedChange {
+            revision,
+            volumes: &commit.converge,
+            concerned: Concerned::by(&commit.edits, &before.view),
+            first: &first,
+            hooks: commit.hooks.as_ref(),
+            are_pre_hooks_done: pre_hooks.is_everywhere,
+        };
+        let failed = self.nodes.converge(&change, until).await;
+        let down = match &commit.new_bricks {
+            Some(new) if !failed.is_empty() => self.nodes.down_bricks(new, until).await,
+            _ => None,
+        };
+        let goes_back = match commit.new_bricks {
+            Some(_) => down.as_ref().is_some_and(|down| down.took_no_files),
+            None => !failed.is_empty(),
+        } && !commit.if_failed.is_empty();
+        if !goes_back {
+            self.nodes.announce_growth(&commit.converge, until).await;
+        }
+        let left = until.saturating_duration_since(Instant::now());
+        let after = self.store.wait_for(revision, left).await;
+        if goes_back {
+            let now = after.unwrap_or_else(|| self.store.versioned_view());
+            let mut text = unconverged_text(&now.view, &failed);
+            if let Err(why) = self.take_back(author, now, &commit, until).await {
+                tracing::warn!(why, "a change that a node could not carry out is not taken back");
+                text += &not_taken_back(&why);
+            }
+            return Err(Refusal::staged(text));
+        }
+        if let Some(hooks) = &commit.hooks {
+            self.nodes.local.post_hooks(hooks.event, &hooks.post, true);
+        }
+        for event in &commit.events {
+            self.nodes.local.host.tell_operators(event);
+        }
+        if let Some(DownBricks { advice, .. }) = down {
+            return Err(Refusal::staged(format!(
+                "{}\n{advice}",
+                unconverged_text(&before.view, &failed)
+            )));
+        }
+        let fatal = |(_, text): &&NodeFailed| commit.fatal.is_some_and(|part| text.contains(part));
+        match failed.iter().find(fatal) {
+            Some((_, text)) => Err(Refusal::staged(text.clone())),
+            None => Ok(commit.note.unwrap_or_default()),
+        }
+    }
+
+    /// Commits the plan's way back. The error says why the change stays, or may stay.
+    async fn take_back(
+        &self,
+        author: &ChangeAuthor,
+        mut now: VersionedView,
+        commit: &Commit,
+        until: Instant,
+    ) -> Result<(), String> {
+        let command = format!("{} (taken back: a node could not do it)", author.command);
+        let author = ChangeAuthor { command, ..author.clone() };
+        let mut attempts = 0;
+        let revision = loop {
+            if !is_as_made(&commit.edits, &now.view) {
+                return Err("somebody has gone on from it".to_owned());
+            }
+            let at = self.nodes.local.host.unix_time_s();
+            let error = match self.store.commit_noted(&now, &commit.if_failed, &author, at).await {
+                Ok(revision) => break revision,
+                Err(error @ CommitError::Unknown(_)) => {
+                    return Err(format!("{error}, so it may have been after all"));
+                }
+                Err(error) => error,
+            };
+            attempts += 1;
+            // What has failed on a node, as a full disk, may have cost the service its leader too.
+            if attempts == TAKE_BACK_ATTEMPTS {
+                return Err(error.to_string());
+            }
+            self.newer_than(&now, until).await;
+            now = self.current_again(until).await.ok_or_else(|| error.to_string())?;
+        };
+        let change = CommittedChange {
+            revision,
+            volumes: &commit.converge,
+            concerned: Concerned::by(&commit.if_failed, &now.view),
+            first: &[],
+            hooks: None,
+            are_pre_hooks_done: false,
+        };
+        self.nodes.converge(&change, until).await;
+        self.nodes.announce_growth(&commit.converge, until).await;
+        self.nodes.send_all(&commit.after_take_back, until).await;
+        Ok(())
+    }
+}
+
+impl PoolNodes {
+    /// `None`: all run, or are on nodes that do not say.
+    async fn down_bricks(&self, new: &JoiningBricks, until: Instant) -> Option<DownBricks> {
+        let volume = Some(&new.volume).filter(|volume| volume.is_started())?;
+        let nodes: BTreeSet<NodeId> =
+            new.positions.iter().filter_map(|at| Some(volume.bricks.get(*at)?.node)).collect();
+        let ask = GetStatus { volume: volume.name.to_string(), detail: false };
+        let requests: Vec<_> = nodes.iter().map(|node| (*node, ask.clone().into())).collect();
+        let answers = nodes.into_iter().zip(self.send(&requests, until).await);
+        let status: BTreeMap<NodeId, NodeStatus> =
+            answers.filter_map(|(node, it)| Some((node, it.read().ok()?))).collect();
+        new.down(|brick| {
+            status.get(&brick.node).and_then(|it| it.brick(brick)).is_some_and(|row| !row.online)
+        })
+    }
+}
+
+/// Whether nobody has changed what the edits have made.
+fn is_as_made(edits: &[Edit], view: &View) -> bool {
+    let (volumes, snapshots) = (&view.volumes, &view.snapshots);
+    edits.iter().all(|edit| match edit {
+        Edit::PutVolume(made) => volumes.get(&made.name).is_some_and(|now| **now == **made),
+        Edit::PutSnapshot(made) => snapshots.get(&made.name).is_some_and(|now| **now == **made),
+        _ => true,
+    })
+}
+
+/// Brick snapshots that the change has left without a volume go before the user is answered, where a node is
+/// up; what stays is removed as upkeep.
+fn removals(view: &View, edits: &[Edit], revision: Revision) -> Vec<(NodeId, NodeRequest)> {
+    let unowned = abandoned(view, edits).filter(|unowned| unowned.are_to_go());
+    let Some(unowned) = unowned else { return Vec::new() };
+    let nodes: BTreeSet<NodeId> = unowned.bricks.iter().map(|brick| brick.node).collect();
+    let remove = RemoveUnowned { id: unowned.id, since: revision.0 };
+    nodes.intersection(&view.alive).map(|node| (*node, remove.clone().into())).collect()
+}

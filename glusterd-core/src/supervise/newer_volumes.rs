@@ -1,0 +1,117 @@
+//! Volumes that another member knows in a later version with other bricks than this node does.
+//!
+//! A client with this node's volfile would write to a brick that has been replaced and note nothing for the one in its place, or
+//! miss the files on new bricks. So a replaced brick is not started, and a volfile that would do harm is not handed out. What runs
+//! goes on (decision 0135).
+
+use crate::model::{Brick, NodeId, Volume};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use tokio::sync::watch;
+use uuid::Uuid;
+
+/// A volume as one node knows it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VolumeBricks {
+    pub id: Uuid,
+    pub version: u32,
+    /// Id, node and path of each brick, in the volume's order. A brick that replaces another one has its id.
+    pub bricks: Vec<(String, NodeId, String)>,
+}
+
+impl VolumeBricks {
+    pub fn of(volume: &Volume) -> VolumeBricks {
+        let bricks =
+            volume.bricks.iter().map(|it| (it.id.clone(), it.node, it.path.clone())).collect();
+        VolumeBricks { id: volume.id.0, version: volume.version, bricks }
+    }
+
+    pub(super) fn has(&self, brick: &Brick) -> bool {
+        self.bricks.iter().any(|(_, node, path)| (node, path) == (&brick.node, &brick.path))
+    }
+
+    /// Whether the clients of the `former` version do harm. They do none for a replaced brick that is down: they note what it
+    /// lacks, which counts for the one in its place.
+    pub(super) fn forbids(&self, former: &Volume, runs: impl Fn(&Brick) -> bool) -> bool {
+        let are_ids_alike =
+            self.bricks.iter().map(|(id, ..)| id).eq(former.bricks.iter().map(|it| &it.id));
+        !are_ids_alike || former.bricks.iter().any(|brick| !self.has(brick) && runs(brick))
+    }
+}
+
+/// What a member has answered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberVolumes {
+    /// Its host name.
+    pub name: String,
+    pub volumes: Vec<VolumeBricks>,
+}
+
+/// The last answers of the members. `None`: they are being asked for the first time.
+#[derive(Debug)]
+pub struct NewerVolumes(watch::Sender<Option<BTreeMap<NodeId, MemberVolumes>>>);
+
+impl Default for NewerVolumes {
+    fn default() -> NewerVolumes {
+        NewerVolumes(watch::Sender::new(Some(BTreeMap::new())))
+    }
+}
+
+impl NewerVolumes {
+    /// Has starts of bricks and volfiles of clients wait for the next [`NewerVolumes::set`].
+    pub fn expect_answers(&self) {
+        self.0.send_replace(None);
+    }
+
+    pub fn set(&self, answers: BTreeMap<NodeId, MemberVolumes>) {
+        self.0.send_replace(Some(answers));
+    }
+
+    /// The latest version after this one, and the name of a member that has it.
+    pub(super) async fn after(&self, volume: &Volume) -> Option<(String, VolumeBricks)> {
+        let mut answers = self.0.subscribe();
+        let answers = answers.wait_for(Option::is_some).await.ok()?;
+        let members = answers.iter().flat_map(BTreeMap::values);
+        let all = members.flat_map(|member| member.volumes.iter().map(|it| (&member.name, it)));
+        let later = all.filter(|(_, it)| it.id == volume.id.0 && it.version > volume.version);
+        let (name, newest) = later.max_by_key(|(_, it)| it.version)?;
+        Some((name.clone(), newest.clone()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::sample::{OTHER, volume};
+    use super::*;
+
+    #[test]
+    fn former_clients_do_harm_beside_other_bricks_and_replaced_ones_that_run() {
+        let with = |paths: &[&str]| {
+            let mut volume = volume("v", paths);
+            volume
+                .bricks
+                .iter_mut()
+                .zip(0..)
+                .for_each(|(brick, n)| brick.id = format!("v-client-{n}"));
+            volume
+        };
+        let check = |paths: &[&str], runs: bool, want: bool| {
+            let found = VolumeBricks::of(&with(paths)).forbids(&with(&["/a", "/b"]), |_| runs);
+            assert_eq!(found, want, "{paths:?} {runs}");
+        };
+        check(&["/a", "/b"], true, false);
+        check(&["/c", "/b"], false, false);
+        check(&["/c", "/b"], true, true);
+        check(&["/a", "/b", "/c"], false, true);
+        check(&["/a"], false, true);
+    }
+
+    #[tokio::test]
+    async fn only_a_later_version_counts() {
+        let (newer, here) = (NewerVolumes::default(), volume("v", &["/a"]));
+        let volumes = vec![VolumeBricks::of(&Volume { version: 6, ..here.clone() })];
+        newer.set([(OTHER, MemberVolumes { name: "n2".into(), volumes })].into());
+        assert!(newer.after(&Volume { version: 5, ..here.clone() }).await.is_some());
+        assert!(newer.after(&Volume { version: 6, ..here }).await.is_none());
+    }
+}
