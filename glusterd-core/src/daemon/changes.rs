@@ -20,6 +20,8 @@ pub(super) struct Comparison<'a> {
     pub files: &'a View,
     /// What others have changed of the volumes beside their `info`.
     pub beside: &'a BTreeMap<VolumeName, ChangedBesideInfo>,
+    /// The peers that stock's daemon had rejected here.
+    pub rejected: &'a [String],
     /// What counts where both sides were changed, if an administrator has said so.
     pub decided: Option<Side>,
 }
@@ -88,7 +90,17 @@ impl Comparison<'_> {
             there: if is_same { *now } else { there.map(state) },
             taken: self.taken(&self.versioned.pool.taken(name)).await?,
         };
-        Ok(match judge(sides, |state| view.deleted.has(VolumeId(state.id), name.as_str())) {
+        let is_deleted = |state: FileState| view.deleted.has(VolumeId(state.id), name.as_str());
+        // Rejected peers count versions without hearing of each other's changes, so the higher one need not be the later one.
+        let is_new = now.is_some_and(|now| {
+            sides.taken.is_none_or(|it| it.digest != now.digest) && !is_deleted(now)
+        });
+        let is_at_stake =
+            files.is_some_and(|files| there.is_none_or(|there| !risks(files, there).is_empty()));
+        if !self.rejected.is_empty() && is_new && is_at_stake {
+            return Ok(Verdict::Undecided);
+        }
+        Ok(match judge(sides, is_deleted) {
             // Somebody may have removed the folders by hand.
             Verdict::Delete if self.files.volumes.is_empty() => Verdict::Undecided,
             Verdict::Take if files.zip(there).is_some_and(|(a, b)| has_missed_limits(a, b)) => {
@@ -206,7 +218,14 @@ impl Comparison<'_> {
             Some(there) => risks(files, there),
             None => risk_of_deletion(files),
         });
+        let rejected = match self.rejected.join(", ") {
+            names if names.is_empty() => names,
+            names => format!(
+                "\n  stock's daemon had rejected {names} here: the versions do not say which side is right"
+            ),
+        };
         difference(&format!("volume {name}"), &info(files), &info(there))
+            + &rejected
             + &risks.unwrap_or_default()
     }
 

@@ -257,9 +257,9 @@ impl Takeover {
         let mut edits = self.unnamed(versioned).await?;
         let coordinator = self.store.coordinator();
         let op_version = self.identity.op_version.filter(|_| versioned.pool == self.identity.pool);
-        let beside = &self.loaded.beside;
+        let Loaded { view: files, beside, rejected, .. } = &self.loaded;
         let mut comparison =
-            Comparison { coordinator, versioned, files: &self.loaded.view, beside, decided: None };
+            Comparison { coordinator, versioned, files, beside, rejected, decided: None };
         // Another pool may have taken in a node that was detached.
         let claims = match changes.is_detached {
             true => Claims::default(),

@@ -33,6 +33,8 @@ pub struct Loaded {
     pub lost: BTreeSet<VolumeName>,
     /// Volumes of another daemon whose files cannot be read, each with the reason.
     pub unreadable: Vec<(VolumeName, String)>,
+    /// Names of the peers that stock's daemon has as `Peer Rejected`. Their volumes and this node's have gone separate ways.
+    pub rejected: Vec<String>,
     /// Volumes of which a former build has not noted what it wrote.
     pub without_note: BTreeSet<VolumeName>,
     /// A power cut has emptied the note of what this daemon wrote last.
@@ -87,7 +89,7 @@ impl Mirror {
         let own =
             Peer { id: me, hostnames: vec!["localhost".into()], state: PeerState::Befriended };
         Arc::make_mut(&mut view.peers).insert(me, own);
-        self.load_peers(&mut view, &mut found, &mut report);
+        let rejected = self.load_peers(&mut view, &mut found, &mut report);
         for name in disk::names(&self.work.join("vols")) {
             let Some(name) = VolumeName::parse(&name) else { continue };
             let dir = self.folder(&name);
@@ -131,6 +133,7 @@ impl Mirror {
             written_names,
             lost,
             unreadable,
+            rejected,
             without_note,
             is_note_lost,
             has_note,
@@ -145,18 +148,26 @@ impl Mirror {
         Some((name.clone(), found.reason.clone()))
     }
 
-    fn load_peers(&self, view: &mut View, found: &mut Found, report: &mut Report) {
+    /// Returns the names of those that are rejected.
+    fn load_peers(&self, view: &mut View, found: &mut Found, report: &mut Report) -> Vec<String> {
+        let mut rejected = Vec::new();
         for name in disk::names(&self.work.join("peers")) {
             // As stock's daemon: a peer that has answered once has a file of its uuid's name. Others are left of a probe that
             // was broken off, or somebody's copies.
             let is_name =
                 |id: &NodeId| !id.0.is_nil() && name.eq_ignore_ascii_case(&id.to_string());
             let Some(id) = NodeId::parse(&name).filter(is_name) else { continue };
-            let peer = self.read(&format!("peers/{name}"), report, parse::peer);
+            let peer = self.read(&format!("peers/{name}"), report, |text| {
+                let peer = parse::peer(text)?;
+                rejected
+                    .extend(peer.hostnames.first().filter(|_| parse::is_rejected(text)).cloned());
+                Ok(peer)
+            });
             // One that a power cut has emptied is no peer that was detached.
             found.peers.insert(peer.as_ref().map_or(id, |peer| peer.id));
             Arc::make_mut(&mut view.peers).extend(peer.map(|peer| (peer.id, peer)));
         }
+        rejected
     }
 
     /// `None`: the file is missing, or damaged and reported.
@@ -238,6 +249,7 @@ mod tests {
             changes: Changes::default(),
             lost: BTreeSet::new(),
             unreadable: Vec::new(),
+            rejected: Vec::new(),
             without_note: BTreeSet::new(),
             is_note_lost: false,
             has_note: true,

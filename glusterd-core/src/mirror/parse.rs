@@ -340,6 +340,11 @@ pub fn peer(text: &str) -> Result<Peer, ParseError> {
     Ok(Peer { id, hostnames, state })
 }
 
+/// Whether stock's daemon has the peer of this file as `Peer Rejected`.
+pub fn is_rejected(text: &str) -> bool {
+    text.lines().any(|line| line == "state=6")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -323,3 +323,49 @@ fn a_volume_that_cannot_be_read_is_named_until_it_is_mended() {
     node.must("volume start old");
     node.until("all is well", SETTLE, |node| health(node).exit == 0);
 }
+
+/// node3 has not heard of the new brick, and has counted its version higher by options.
+#[test]
+fn a_rejected_peer_takes_no_brick_out_of_a_volume() {
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    start_stock(&field);
+    let stock =
+        |node: usize| field.node(node).sh("/usr/sbin/glusterd --pid-file=/run/glusterd.pid");
+    let set = |node: usize, volume: &str, count: usize| {
+        let line = format!("volume set {volume} performance.io-thread-count {count}");
+        field.until(&line, SETTLE, |field| field.gluster(node, &line).exit == 0);
+    };
+    field.must(1, "volume create v node1:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.must(1, "volume create x node1:/srv/b/x force");
+    field.node(3).end("TERM");
+    set(1, "x", 8);
+    [1, 2].iter().for_each(|node| field.node(*node).end("TERM"));
+    stock(3);
+    set(3, "x", 9);
+    field.each(&[1, 2], stock);
+    field.until("node3 is rejected", SETTLE, |field| {
+        let shown = field.each(&NODES, |node| field.gluster(node, "peer status").out);
+        shown.iter().map(|it| it.matches("Rejected (Connected)").count()).eq([1, 1, 2])
+            && shown[0].contains("in Cluster (Connected)")
+    });
+    field.must(1, "volume add-brick v node2:/srv/b/v force");
+    (10..13).for_each(|count| set(3, "v", count));
+    let ran = bricks(&field);
+    assert!(
+        field.node(1).sh("glusterd check 2>&1").out.contains("node3: stock's daemon has it as")
+    );
+
+    NODES.iter().for_each(|node| field.node(*node).end("TERM"));
+    field.each(&[1, 2], |node| field.start(node));
+    set(1, "x", 7);
+    field.start(3);
+    field.until("node3 asks", SETTLE, |field| {
+        field.node(3).sh("glusterd coordinator keep").err.contains("takes node2:/srv/b/v out")
+    });
+    assert_eq!(field.node(3).sh("glusterd coordinator keep service --yes").out, "Done.\n");
+    field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    assert!(field.must(3, "volume info v").contains("node2:/srv/b/v"));
+    assert_eq!(bricks(&field), ran, "bricks run on");
+    assert!(!field.node(3).sh("glusterd check 2>&1").out.contains("Rejected"));
+}

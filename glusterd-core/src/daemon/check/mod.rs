@@ -51,6 +51,12 @@ pub async fn check(settings: &Settings, open: OpenUrl) -> anyhow::Result<Command
         .iter()
         .map(|damage| format!("{}: {}", damage.path.display(), damage.reason))
         .collect();
+    findings.extend(loaded.rejected.iter().map(|name| {
+        format!(
+            "{name}: stock's daemon has it as 'Peer Rejected'. Compare 'gluster volume info' there and here: where bricks differ, \
+             'glusterd coordinator keep' asks after the exchange which side counts"
+        )
+    }));
     findings.extend(of_service(settings, open).await);
     findings.extend(security::findings(settings));
     findings.extend(of_port(settings.listen_port));
