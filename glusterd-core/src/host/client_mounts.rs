@@ -11,6 +11,8 @@ use std::net::IpAddr;
 const TAKE_PATHS: [&str; 7] =
     ["-l", "--log-file", "-p", "--pid-file", "-S", "--volfile-id", "--subdir-mount"];
 
+const FUSE: &str = "/dev/fuse";
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientMount {
     pub pid: i32,
@@ -34,11 +36,13 @@ pub(super) fn client_mounts() -> Vec<ClientMount> {
     };
     let mounts: Vec<_> = pids.filter(is_client).filter_map(|pid| mount_of(&look(pid)?)).collect();
     let Some(Ok(sockets)) = (!mounts.is_empty()).then(tcp_sockets) else { return Vec::new() };
-    let connected = |(mount, port): (ClientMount, u16)| ClientMount {
-        daemon: daemon_of(mount.pid, port, &sockets),
-        ..mount
+    let connected = |(mount, port): (ClientMount, u16)| {
+        let files = open_files(mount.pid);
+        // A mount with `auto_unmount` has a second process with the same arguments, which only waits for the end of the first.
+        let is_client = files.iter().any(|file| file == FUSE);
+        is_client.then(|| ClientMount { daemon: daemon_of(&files, port, &sockets), ..mount })
     };
-    mounts.into_iter().map(connected).collect()
+    mounts.into_iter().filter_map(connected).collect()
 }
 
 /// With the port of its daemons. `None`: the process is no such mount.
@@ -61,13 +65,16 @@ fn mount_of(process: &Process) -> Option<(ClientMount, u16)> {
     Some((mount, port.unwrap_or_else(daemon_port)))
 }
 
-fn daemon_of(pid: i32, port: u16, sockets: &[TcpSocket]) -> Option<IpAddr> {
-    let inode = |entry: std::fs::DirEntry| {
-        let target = std::fs::read_link(entry.path()).ok()?;
-        target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse::<u64>().ok()
-    };
-    let entries = std::fs::read_dir(format!("/proc/{pid}/fd")).ok()?;
-    let held: Vec<u64> = entries.flatten().filter_map(inode).collect();
+/// As the kernel names them.
+fn open_files(pid: i32) -> Vec<String> {
+    let entries = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    let targets = entries.filter_map(|entry| std::fs::read_link(entry.path()).ok());
+    targets.map(|target| target.to_string_lossy().into_owned()).collect()
+}
+
+fn daemon_of(files: &[String], port: u16, sockets: &[TcpSocket]) -> Option<IpAddr> {
+    let inode = |file: &String| file.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok();
+    let held: Vec<u64> = files.iter().filter_map(inode).collect();
     let is_it = |socket: &&TcpSocket| {
         socket.is_established && socket.remote.port() == port && held.contains(&socket.inode)
     };

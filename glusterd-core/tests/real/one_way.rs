@@ -112,6 +112,16 @@ fn no_file_moves_to_a_brick_that_a_mount_has_not_heard_of() {
     assert_eq!(readable(), "40\n");
 }
 
+#[test]
+fn a_mount_with_a_second_process_holds_up_no_rebalance() {
+    let node = Sandbox::started(Kind::Ours);
+    node.must("volume create v node1:/srv/b/one force");
+    node.must("volume start v");
+    assert_eq!(node.sh("mount -t glusterfs -o auto_unmount node1:/v /mnt/m").exit, 0);
+    node.must("volume add-brick v node1:/srv/b/two force");
+    node.must("volume rebalance v start");
+}
+
 /// The new brick turns such a mount away until the rebalance has made its folder.
 #[test]
 fn a_mount_of_a_folder_holds_up_no_rebalance() {
