@@ -7,7 +7,7 @@
 use super::common::holders;
 use crate::health::MountsByBrick;
 use crate::model::{Brick, NodeId, Refusal, Volume};
-use crate::ops::{FindMounts, FindServed, PlanContext};
+use crate::ops::{ContactHost, FindMounts, FindServed, PlanContext};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -58,34 +58,64 @@ pub async fn refuse_missing_mounts(
 }
 
 /// # Errors
-/// A member is away, and for 15 seconds more machines have mounts at a brick than get the volume's volfile from the daemons that are here.
+/// A member is away, and there are mounts that no daemon here serves.
 pub async fn refuse_mounts_without_server(
     cx: &PlanContext<'_>,
     volume: &Volume,
 ) -> Result<(), Refusal> {
-    let Some(away) = first_away(cx).filter(|_| volume.is_started()) else { return Ok(()) };
-    let mut nodes = holders(cx.view, volume);
-    let (name, begun) = (&volume.name, Instant::now());
-    loop {
+    let Some(away) = first_away(cx) else { return Ok(()) };
+    let Some(machines) = without_server(cx, volume).await else { return Ok(()) };
+    Err(Refusal::staged(format!(
+        "Mounts of {} on {machines} seem to have no connection to a glusterd that is in the pool now, and would not hear of the new \
+         bricks: they would miss files, or leave a new copy without what they write. They may get their volfiles from {away}, \
+         which is away: bring glusterd back there, or mount from another node. 'force' goes on without them.",
+        volume.name
+    )))
+}
+
+/// A brick runs on without its daemon. Mounts that go on writing to it note nothing for the brick in its place.
+///
+/// # Errors
+/// The daemon of `old` is away, its machine answers, and there are mounts that no daemon here serves.
+pub async fn refuse_mounts_of_old_brick(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    old: &Brick,
+) -> Result<(), Refusal> {
+    if cx.view.alive.contains(&old.node) || !volume.is_started() {
+        return Ok(());
+    }
+    let Ok(Some(host)) = cx.ask_here(ContactHost { host: old.host.clone() }).await else {
+        return Ok(());
+    };
+    let Some(machines) = without_server(cx, volume).await else { return Ok(()) };
+    Err(Refusal::staged(format!(
+        "{host} is up and its glusterd is away, so the brick {} may still run. Mounts of {} on {machines} seem to have no connection to a \
+         glusterd that is in the pool now: they would go on writing there, and the new brick would never get it. Bring glusterd \
+         back on {host}, switch that machine off, or mount from another node.",
+        old.spec(),
+        volume.name
+    )))
+}
+
+/// Some addresses, if for 15 seconds more machines have mounts at a brick than get the volume's volfile from the daemons that are here.
+async fn without_server(cx: &PlanContext<'_>, volume: &Volume) -> Option<String> {
+    let (mut nodes, begun) = (holders(cx.view, volume), Instant::now());
+    while volume.is_started() {
         let mounts = mounts_at_bricks(cx, volume, &mut nodes).await;
-        let served = cx.ask_all(cx.alive(), FindServed { volume: name.to_string() }).await;
+        let served = cx.ask_all(cx.alive(), FindServed { volume: volume.name.to_string() }).await;
         // A daemon of a former build does not tell whom it serves.
-        let served: Option<Vec<_>> = served.into_iter().map(|(_, it)| it.ok()).collect();
-        let Some(served) = served else { return Ok(()) };
+        let served: Vec<_> = served.into_iter().map(|(_, it)| it.ok()).collect::<Option<_>>()?;
         let machines = unserved(&mounts, &served.into_iter().flatten().collect());
         if machines.is_empty() {
-            return Ok(());
+            break;
         }
         if begun.elapsed() >= CONNECT_TIME {
-            return Err(Refusal::staged(format!(
-                "Mounts of {name} on {} seem to have no connection to a glusterd that is in the pool now, and would not hear of the new \
-                 bricks: they would miss files, or leave a new copy without what they write. They may get their volfiles from {away}, \
-                 which is away: bring glusterd back there, or mount from another node. 'force' goes on without them.",
-                machines.join(", ")
-            )));
+            return Some(machines.join(", "));
         }
         tokio::time::sleep(PAUSE).await;
     }
+    None
 }
 
 fn first_away<'a>(cx: &PlanContext<'a>) -> Option<&'a String> {

@@ -10,6 +10,7 @@ use super::bricks::{PlacedBrick, WantedBricks, refuse_former_files};
 use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, blamed, handler_volume};
 use super::hosts::{HostTable, find_brick};
 use super::last_copy::{refuse_last_copies, refuse_needed_fragments};
+use super::missing_mounts::refuse_mounts_of_old_brick;
 use super::motion::{blame_new, mark_new};
 use super::replication::refuse_while_replicating;
 use crate::model::{Brick, BrickSpec, DefragStatus, Kind, NodeId, Refusal, Volume, overlaps};
@@ -225,6 +226,9 @@ impl ReplaceBrick {
         self.check_sources(cx, volume, at).await?;
         refuse_last_copies(cx, volume, &[at]).await?;
         refuse_needed_fragments(cx, volume, at).await?;
+        if placed.node != old.node {
+            refuse_mounts_of_old_brick(cx, volume, old).await?;
+        }
         let after = self.after(volume, at, &placed);
         self.mark(cx, &after, old, placed).await?;
         let new_bricks = Some(JoiningBricks { volume: after.clone(), positions: [at].into() });

@@ -2,7 +2,9 @@
 //! administrator has changed the files: what is taken over, and what somebody has to decide.
 
 use super::decision::risk_line;
-use super::reconcile::{Sides, Verdict, has_missed_limits, judge, taken_options, taken_volume};
+use super::reconcile::{
+    Sides, Verdict, differ_beyond_new_sets, has_missed_limits, judge, taken_options, taken_volume,
+};
 use crate::boot::Side;
 use crate::mirror::{Changed, ChangedBesideInfo, Changes, options_state, text, volume_state};
 use crate::model::{
@@ -20,6 +22,8 @@ pub(super) struct Comparison<'a> {
     pub files: &'a View,
     /// What others have changed of the volumes beside their `info`.
     pub beside: &'a BTreeMap<VolumeName, ChangedBesideInfo>,
+    /// The volumes whose files this daemon has not written.
+    pub by_others: &'a [Changed<VolumeName>],
     /// The peers that stock's daemon had rejected here.
     pub rejected: &'a [String],
     /// What counts where both sides were changed, if an administrator has said so.
@@ -91,13 +95,7 @@ impl Comparison<'_> {
             taken: self.taken(&self.versioned.pool.taken(name)).await?,
         };
         let is_deleted = |state: FileState| view.deleted.has(VolumeId(state.id), name.as_str());
-        // Rejected peers count versions without hearing of each other's changes, so the higher one need not be the later one.
-        let is_new = now.is_some_and(|now| {
-            sides.taken.is_none_or(|it| it.digest != now.digest) && !is_deleted(now)
-        });
-        let is_at_stake =
-            files.is_some_and(|files| there.is_none_or(|there| !risks(files, there).is_empty()));
-        if !self.rejected.is_empty() && is_new && is_at_stake {
+        if now.is_some_and(|now| !is_deleted(now)) && self.is_version_no_proof(name, sides) {
             return Ok(Verdict::Undecided);
         }
         Ok(match judge(sides, is_deleted) {
@@ -111,6 +109,24 @@ impl Comparison<'_> {
             }
             verdict => verdict,
         })
+    }
+
+    /// Stock's daemons that have rejected each other count versions without hearing of each other's changes, so the higher one need
+    /// not be the later one. Their files tell of a rejection only until they have met this daemon. So no brick leaves a volume,
+    /// and no copy comes into it, on the strength of another node's version.
+    fn is_version_no_proof(&self, name: &VolumeName, sides: Sides) -> bool {
+        let Some((files, now)) = self.files.volumes.get(name).zip(sides.now) else { return false };
+        if sides.taken.is_some_and(|taken| taken.digest == now.digest) {
+            return false;
+        }
+        let Some(there) = self.versioned.view.volumes.get(name) else {
+            return !self.rejected.is_empty();
+        };
+        let is_by_others = self.by_others.iter().any(|it| it.what == *name && !it.is_set_back());
+        let has_known_it =
+            sides.was.is_some_and(|was| (was.id, was.version) == (there.id.0, there.version));
+        (is_by_others && !has_known_it && differ_beyond_new_sets(files, there))
+            || (!self.rejected.is_empty() && !risks(files, there).is_empty())
     }
 
     async fn volume(&self, changed: &Changed<VolumeName>, found: &mut Compared) -> Result<()> {

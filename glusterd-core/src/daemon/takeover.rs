@@ -258,8 +258,16 @@ impl Takeover {
         let coordinator = self.store.coordinator();
         let op_version = self.identity.op_version.filter(|_| versioned.pool == self.identity.pool);
         let Loaded { view: files, beside, rejected, .. } = &self.loaded;
-        let mut comparison =
-            Comparison { coordinator, versioned, files, beside, rejected, decided: None };
+        let by_others = &self.loaded.changes.volumes;
+        let mut comparison = Comparison {
+            coordinator,
+            versioned,
+            files,
+            beside,
+            by_others,
+            rejected,
+            decided: None,
+        };
         // Another pool may have taken in a node that was detached.
         let claims = match changes.is_detached {
             true => Claims::default(),

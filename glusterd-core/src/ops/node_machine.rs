@@ -3,7 +3,8 @@
 use super::node::LocalNode;
 use super::request::NodeRequest;
 use super::response::MachineFacts;
-use crate::model::NodeId;
+use crate::host::Contact;
+use crate::model::{NodeId, daemon_port};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -14,6 +15,11 @@ impl LocalNode {
     /// Asks another member's daemon for its [`MachineFacts`], without the coordination service. `None`: it does not answer.
     pub(super) async fn facts_of(&self, node: NodeId, until: Instant) -> Option<MachineFacts> {
         self.ask_directly(node, &NodeRequest::GetMachine, until).await.read().ok()
+    }
+
+    /// The name, if the machine accepts or refuses a connection to the daemons' port.
+    pub(super) async fn if_up(&self, name: &str) -> Option<String> {
+        (self.host.contact(name, daemon_port()).await != Contact::Silent).then(|| name.to_owned())
     }
 
     pub(super) async fn machine_facts(&self) -> MachineFacts {

@@ -2,7 +2,7 @@
 
 use super::node::LocalNode;
 use super::request::FindNewerVolumes;
-use crate::model::{NodeId, Peer};
+use crate::model::{NodeId, Peer, Volume};
 use crate::store::{Readiness, View};
 use crate::supervise::{MemberVolumes, VolumeBricks};
 use coord_api::Health;
@@ -20,13 +20,18 @@ const ASKED_MAX: usize = 8;
 
 impl LocalNode {
     pub(super) fn newer_volumes(&self, asked: &FindNewerVolumes) -> Vec<VolumeBricks> {
-        if asked.unless_in == Some(self.cluster()) {
+        // Nobody knows yet whether the configuration of a node that is held counts.
+        let is_held = self.store.readiness().borrow().why_held().is_some();
+        if is_held || asked.unless_in == Some(self.cluster()) {
             return Vec::new();
         }
         let view = self.converger.with_kept(&self.store.view());
-        let volumes = view.volumes.values();
-        let newer = volumes
-            .filter(|it| asked.versions.get(&it.id.0).is_some_and(|known| it.version > *known));
+        // A forced quorum and a restore raise a version above those of changes that it does not have.
+        let follows = |volume: &Volume, known: u32| volume.version > known && !volume.lacks(known);
+        let newer = view
+            .volumes
+            .values()
+            .filter(|it| asked.versions.get(&it.id.0).is_some_and(|known| follows(it, *known)));
         newer.map(|volume| VolumeBricks::of(volume)).collect()
     }
 
@@ -53,8 +58,9 @@ impl LocalNode {
             view.volumes.values().flat_map(|it| &it.bricks).map(|it| it.node).collect();
         peers.sort_by_key(|peer| !holders.contains(&peer.id));
         let versions = view.volumes.values().map(|volume| (volume.id.0, volume.version)).collect();
-        let request =
-            FindNewerVolumes { versions, unless_in: follows.then(|| self.cluster()) }.into();
+        // What differs within one coordination service is found by the takeover, which asks an administrator where it has to.
+        let unless_in = self.store.away_for().is_none().then(|| self.cluster());
+        let request = FindNewerVolumes { versions, unless_in }.into();
         let until = Instant::now() + ANSWER_TIMEOUT;
         let ask = async |peer: &Peer| {
             if follows && !self.may_have_left(peer.id).await {

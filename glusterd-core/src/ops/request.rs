@@ -65,6 +65,8 @@ macro_rules! requests {
 requests! {{
     /// Which of the hosts are this node, and at which addresses are they? In the order asked.
     Locate: LocateHosts { hosts: Vec<String>, } -> Vec<HostFacts>;
+    /// Does a machine answer at this name, with a daemon or without? Gives the name if so.
+    Contact: ContactHost { host: String, } -> Option<String>;
     /// Which running daemon is that, and is it free to join?
     FindPeer: FindPeer { host: String, } -> PeerCandidate;
     /// To which member does that name lead from there? By its uuid.

@@ -61,10 +61,10 @@ impl LocalNode {
             NodeRequest::WriteState(r) => response(r, self.write_state(r).await),
             NodeRequest::Quota(r) => response(r, self.change_quota(&r.volume, &r.ask).await),
             NodeRequest::ChangeIdentity(r) => response(r, self.change_identity(r.node).await),
+            NodeRequest::Contact(r) => response(r, Ok(self.if_up(&r.host).await)),
             NodeRequest::FindPeer(r) => response(r, self.find_peer(&r.host).await),
             NodeRequest::AwaitPeer(r) => done(self.await_peer(NodeId(r.node), until)).await,
             NodeRequest::AwaitGone(r) => done(self.await_gone(r, until)).await,
-            // Data and bricks that move.
             NodeRequest::Rebalance(r) => response(r, self.rebalance(&r.volume, r.stop).await),
             NodeRequest::RetireBrick(r) => response(r, self.retire_brick(&r.volume, &r.path).await),
             NodeRequest::SuspendBrick(r) => response(r, self.suspend_brick(r).await),

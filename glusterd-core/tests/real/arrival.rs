@@ -356,9 +356,14 @@ fn a_rejected_peer_takes_no_brick_out_of_a_volume() {
         field.node(1).sh("glusterd check 2>&1").out.contains("node3: stock's daemon has it as")
     );
 
-    NODES.iter().for_each(|node| field.node(*node).end("TERM"));
-    field.each(&[1, 2], |node| field.start(node));
-    set(1, "x", 7);
+    for node in [1, 2] {
+        field.node(node).end("TERM");
+        field.start(node);
+    }
+    field.until("stock's daemon has forgotten the rejections", SETTLE, |field| {
+        field.node(3).sh("grep state=6 /var/lib/glusterd/peers/*").exit == 1
+    });
+    field.node(3).end("TERM");
     field.start(3);
     field.until("node3 asks", SETTLE, |field| {
         field.node(3).sh("glusterd coordinator keep").err.contains("takes node2:/srv/b/v out")

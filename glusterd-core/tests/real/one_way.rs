@@ -2,6 +2,7 @@
 
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::sandbox::{Kind, Sandbox};
+use super::writer::Writer;
 
 fn leader(field: &Field) -> usize {
     let status = field.node(2).sh("glusterd coordinator status").out;
@@ -110,6 +111,24 @@ fn no_file_moves_to_a_brick_that_a_mount_has_not_heard_of() {
         field.gluster(1, "volume remove-brick v node1:/srv/b/v status").out.contains("completed")
     });
     assert_eq!(readable(), "40\n");
+}
+
+#[test]
+fn no_brick_is_replaced_that_a_mount_would_go_on_writing_to() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    assert_eq!(field.client.sh("mount -t glusterfs node3:/v /mnt/m").exit, 0);
+    let writer = Writer::begin(&field.client);
+    assert_eq!(field.node(3).sh("kill -STOP $(cat /run/glusterd.pid)").exit, 0);
+    field.until("it is away", SETTLE, |field| field.connected(1) == 1);
+    let replace = "volume replace-brick v node3:/srv/b/v node1:/srv/b/new commit force";
+    let refused = field.gluster(1, replace);
+    assert!(refused.exit != 0 && refused.err.contains("may still run"), "{refused:?}");
+    // The mount goes on to another daemon.
+    field.kill(3);
+    field.must(1, replace);
+    writer.end(&field.client);
 }
 
 #[test]

@@ -370,3 +370,24 @@ fn a_master_that_returns_to_a_pool_begun_anew_serves_no_replaced_brick() {
     let log = field.node(1).read("/var/log/glusterfs/glusterd.log");
     assert!(log.contains("node2 has a later version of w"), "{log}");
 }
+
+/// Forcing raises the version of a volume that lacks the new bricks.
+#[test]
+fn nodes_beyond_a_forced_quorum_serve_their_bricks_until_somebody_decides() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node2:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.node(1).end("TERM");
+    let add = "volume add-brick v node3:/srv/b/v force";
+    field.until(add, SETTLE, |field| field.gluster(2, add).exit == 0);
+    field.each(&[2, 3], |node| field.cut_power(node));
+    assert_eq!(field.node(1).sh("glusterd coordinator force-new-quorum --yes").exit, 0);
+    field.start(1);
+    field.each(&[2, 3], |node| field.start(node));
+    field.until("node3 asks", SETTLE, |field| {
+        field.node(3).sh("glusterd coordinator keep").err.contains("volume v")
+    });
+    field
+        .until("its brick runs", SETTLE, |field| field.node(3).sh("pgrep -x glusterfsd").exit == 0);
+    assert_eq!(field.client.sh("mount -t glusterfs node3:/v /mnt/m").exit, 0);
+}
