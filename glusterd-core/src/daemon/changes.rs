@@ -2,9 +2,7 @@
 //! administrator has changed the files: what is taken over, and what somebody has to decide.
 
 use super::decision::risk_line;
-use super::reconcile::{
-    Sides, Verdict, differ_beyond_new_sets, has_missed_limits, judge, taken_options, taken_volume,
-};
+use super::reconcile::{Sides, Verdict, has_missed_limits, judge, taken_options, taken_volume};
 use crate::boot::Side;
 use crate::mirror::{Changed, ChangedBesideInfo, Changes, options_state, text, volume_state};
 use crate::model::{
@@ -22,10 +20,8 @@ pub(super) struct Comparison<'a> {
     pub files: &'a View,
     /// What others have changed of the volumes beside their `info`.
     pub beside: &'a BTreeMap<VolumeName, ChangedBesideInfo>,
-    /// The volumes whose files this daemon has not written.
-    pub by_others: &'a [Changed<VolumeName>],
-    /// The peers that stock's daemon had rejected here.
-    pub rejected: &'a [String],
+    /// See [`crate::mirror::Loaded::was_apart_from`].
+    pub was_apart: bool,
     /// What counts where both sides were changed, if an administrator has said so.
     pub decided: Option<Side>,
 }
@@ -112,21 +108,13 @@ impl Comparison<'_> {
     }
 
     /// Stock's daemons that have rejected each other count versions without hearing of each other's changes, so the higher one need
-    /// not be the later one. Their files tell of a rejection only until they have met this daemon. So no brick leaves a volume,
-    /// and no copy comes into it, on the strength of another node's version.
+    /// not be the later one. It decides nothing then that puts data or clients at risk.
     fn is_version_no_proof(&self, name: &VolumeName, sides: Sides) -> bool {
         let Some((files, now)) = self.files.volumes.get(name).zip(sides.now) else { return false };
-        if sides.taken.is_some_and(|taken| taken.digest == now.digest) {
-            return false;
-        }
-        let Some(there) = self.versioned.view.volumes.get(name) else {
-            return !self.rejected.is_empty();
-        };
-        let is_by_others = self.by_others.iter().any(|it| it.what == *name && !it.is_set_back());
-        let has_known_it =
-            sides.was.is_some_and(|was| (was.id, was.version) == (there.id.0, there.version));
-        (is_by_others && !has_known_it && differ_beyond_new_sets(files, there))
-            || (!self.rejected.is_empty() && !risks(files, there).is_empty())
+        let there = self.versioned.view.volumes.get(name);
+        self.was_apart
+            && sides.taken.is_none_or(|taken| taken.digest != now.digest)
+            && there.is_none_or(|there| !risks(files, there).is_empty())
     }
 
     async fn volume(&self, changed: &Changed<VolumeName>, found: &mut Compared) -> Result<()> {
@@ -234,14 +222,9 @@ impl Comparison<'_> {
             Some(there) => risks(files, there),
             None => risk_of_deletion(files),
         });
-        let rejected = match self.rejected.join(", ") {
-            names if names.is_empty() => names,
-            names => format!(
-                "\n  stock's daemon had rejected {names} here: the versions do not say which side is right"
-            ),
-        };
+        let rejected = if self.was_apart { REJECTED } else { "" };
         difference(&format!("volume {name}"), &info(files), &info(there))
-            + &rejected
+            + rejected
             + &risks.unwrap_or_default()
     }
 
@@ -251,6 +234,9 @@ impl Comparison<'_> {
         Ok(entry.and_then(|entry| records::decode(&entry.value).ok()))
     }
 }
+
+const REJECTED: &str =
+    "\n  stock's daemons had rejected each other: the versions do not say which side is right";
 
 const DETACHED: &str = "this node's files name none of its peers any more: another glusterd has \
                         detached them. Volumes that they do not have stay in any case, and this node is a \

@@ -4,7 +4,7 @@
 //! coordination service says; and beside them the state of the files that the pool has taken over
 //! last, as its nodes come one after the other with the same files. See docs/decisions/0070.
 
-use crate::model::{Brick, DefragStatus, FileState, Global, QuotaList, Status, Volume};
+use crate::model::{DefragStatus, FileState, Global, QuotaList, Status, Volume};
 use crate::options::is_own_key;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,15 +88,6 @@ pub fn has_missed_limits(files: &Volume, there: &Volume) -> bool {
     is_same_list && steps > ours.version.saturating_sub(theirs.version) as usize
 }
 
-/// Whether the higher of two versions of one volume has other bricks than the lower one, and more than further sets of them.
-pub fn differ_beyond_new_sets(one: &Volume, other: &Volume) -> bool {
-    let (lower, higher) = if one.version < other.version { (one, other) } else { (other, one) };
-    let is_kept =
-        |brick: &Brick| higher.bricks.iter().any(|it| it.reference() == brick.reference());
-    one.id == other.id
-        && (lower.layout.leaf() != higher.layout.leaf() || !lower.bricks.iter().all(is_kept))
-}
-
 /// A volume that another daemon has served, as this one goes on with it.
 fn served_before(files: &Volume) -> Volume {
     let mut volume = files.clone();
@@ -156,7 +147,7 @@ pub fn taken_options(files: &Global, there: &Global) -> Global {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Kind, Layout, LimitKind, QuotaLimit, Task, TaskKind};
+    use crate::model::{LimitKind, QuotaLimit, Task, TaskKind};
     use crate::supervise::sample;
     use uuid::Uuid;
 
@@ -193,24 +184,6 @@ mod tests {
         assert!(!has_missed_limits(&with(&[1, 2, 3]), &there));
         assert!(has_missed_limits(&with(&[1]), &there));
         assert!(has_missed_limits(&with(&[1, 3, 4, 5]), &there));
-    }
-
-    #[test]
-    fn only_further_sets_go_by_the_version() {
-        let layout = Layout::DISTRIBUTE;
-        let lower = Volume { version: 3, layout, ..sample::volume("v", &["/a", "/b"]) };
-        let check = |paths: &[&str], replica: u32, want: bool| {
-            let kind = if replica > 1 { Kind::Replicate } else { Kind::Distribute };
-            let layout = Layout { kind, replica, ..layout };
-            let higher = Volume { version: 4, id: lower.id, layout, ..sample::volume("v", paths) };
-            assert_eq!(differ_beyond_new_sets(&lower, &higher), want, "{paths:?}");
-            assert_eq!(differ_beyond_new_sets(&higher, &lower), want, "{paths:?}");
-        };
-        check(&["/a", "/b"], 1, false);
-        check(&["/a", "/b", "/c"], 1, false);
-        check(&["/a"], 1, true);
-        check(&["/a", "/c"], 1, true);
-        check(&["/a", "/c", "/b", "/d"], 2, true);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use super::lineage::Lineage;
 use super::reconcile::taken_volume;
 use super::unversioned::FoundAtStart;
 use crate::boot::Side;
-use crate::membership::{Identity, OwnStore, PoolBootstrap, is_free};
+use crate::membership::{BeginOrder, Identity, OwnStore, PoolBootstrap, is_free};
 use crate::mirror::{Changed, Changes, Loaded, options_state};
 use crate::model::{OP_VERSION_MAX, Peer};
 use crate::ops::{CATCH_UP_TIME, Converger};
@@ -152,7 +152,13 @@ impl Takeover {
                 }
                 tracing::info!("looking for the other nodes that the files name");
                 searching.notify_one();
-                earlier.has_rejoined |= bootstrap.run(&self.loaded.view, is_decided).await;
+                let Loaded { view: files, rejected, .. } = &self.loaded;
+                let turn = match is_decided {
+                    true => BeginOrder::First,
+                    false if 2 * rejected.len() > files.peers.len() => BeginOrder::Last,
+                    false => BeginOrder::ByUuid,
+                };
+                earlier.has_rejoined |= bootstrap.run(files, turn).await;
             }
             let Some(newer) = self.versioned_view().await else { return Ok(Attempt::Again) };
             versioned = newer;
@@ -257,17 +263,10 @@ impl Takeover {
         let mut edits = self.unnamed(versioned).await?;
         let coordinator = self.store.coordinator();
         let op_version = self.identity.op_version.filter(|_| versioned.pool == self.identity.pool);
-        let Loaded { view: files, beside, rejected, .. } = &self.loaded;
-        let by_others = &self.loaded.changes.volumes;
-        let mut comparison = Comparison {
-            coordinator,
-            versioned,
-            files,
-            beside,
-            by_others,
-            rejected,
-            decided: None,
-        };
+        let Loaded { view: files, beside, .. } = &self.loaded;
+        let was_apart = self.loaded.was_apart_from(&versioned.view);
+        let mut comparison =
+            Comparison { coordinator, versioned, files, beside, was_apart, decided: None };
         // Another pool may have taken in a node that was detached.
         let claims = match changes.is_detached {
             true => Claims::default(),
@@ -346,6 +345,7 @@ fn takeover(versioned: &VersionedView, identity: &Identity, loaded: &Loaded) -> 
         tracing::info!(records = edits.len(), "taking over the configuration on disk");
     }
     let mut global = (*on_disk.global).clone();
+    global.rejected.clone_from(&loaded.rejected);
     if let Some(here) = identity.op_version.filter(|_| versioned.view.peers.len() <= 1) {
         global.op_version = here.min(OP_VERSION_MAX);
     }

@@ -58,6 +58,16 @@ impl BootstrapState {
     }
 }
 
+/// When a node asks for votes, among those that wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BeginOrder {
+    /// An administrator has chosen its files. Peers with a lower uuid may be waiting for such a choice.
+    First,
+    ByUuid,
+    /// Stock's daemon had rejected most of the pool there, so its files are the least likely to count.
+    Last,
+}
+
 #[derive(Debug)]
 pub struct PoolBootstrap {
     pub store: Arc<Store>,
@@ -68,10 +78,9 @@ pub struct PoolBootstrap {
 
 impl PoolBootstrap {
     /// Waits for the peers that the files name. Whether this node has come to them; otherwise it is
-    /// the one to begin. `is_decided`: an administrator has chosen this node's files, so that it need not let peers with a
-    /// lower uuid begin, which may be waiting for such a choice.
-    pub async fn run(&self, files: &View, is_decided: bool) -> bool {
-        let came = self.come_or_begin(files, is_decided).await;
+    /// the one to begin.
+    pub async fn run(&self, files: &View, order: BeginOrder) -> bool {
+        let came = self.come_or_begin(files, order).await;
         if self.bootstrap_state.why.send_replace(None).is_some() {
             self.store.set_readiness(Readiness::Comparing);
         }
@@ -107,7 +116,7 @@ impl PoolBootstrap {
         hold_if_moved(&self.store, &self.host, &self.calling_end, view, true).await
     }
 
-    async fn come_or_begin(&self, files: &View, is_decided: bool) -> bool {
+    async fn come_or_begin(&self, files: &View, order: BeginOrder) -> bool {
         let begun = Instant::now();
         let mut turn = begun;
         let mut told = self.bootstrap_state.told.subscribe();
@@ -131,11 +140,12 @@ impl PoolBootstrap {
                 turn = Instant::now();
             }
             let passed = turn.elapsed().as_secs() / TURN.as_secs();
-            let passed = match is_decided {
-                true => usize::MAX,
-                false => usize::try_from(passed).unwrap_or(usize::MAX),
+            let passed = match order {
+                BeginOrder::First => usize::MAX,
+                _ => usize::try_from(passed).unwrap_or(usize::MAX),
             };
-            if !is_candidate(files.me, &presences(&found), passed) {
+            let lets_others = order == BeginOrder::Last && passed <= waiting;
+            if lets_others || !is_candidate(files.me, &presences(&found), passed) {
                 self.withdraw(files.me, &found).await;
             } else if self.is_elected(files.me, &mut found).await {
                 tracing::info!("this node begins the pool that its files name");

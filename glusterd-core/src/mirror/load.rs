@@ -33,8 +33,8 @@ pub struct Loaded {
     pub lost: BTreeSet<VolumeName>,
     /// Volumes of another daemon whose files cannot be read, each with the reason.
     pub unreadable: Vec<(VolumeName, String)>,
-    /// Names of the peers that stock's daemon has as `Peer Rejected`. Their volumes and this node's have gone separate ways.
-    pub rejected: Vec<String>,
+    /// The peers that stock's daemon has as `Peer Rejected`. Their volumes and this node's have gone separate ways.
+    pub rejected: Vec<NodeId>,
     /// Volumes of which a former build has not noted what it wrote.
     pub without_note: BTreeSet<VolumeName>,
     /// A power cut has emptied the note of what this daemon wrote last.
@@ -46,6 +46,14 @@ pub struct Loaded {
 const NODE_STATE: &str = "node_state.info";
 
 impl Loaded {
+    /// Whether stock's daemons had this node and the one whose files the pool of `view` has begun with on different sides of a
+    /// rejection.
+    pub fn was_apart_from(&self, view: &View) -> bool {
+        let there = &view.global.rejected;
+        (!self.has_note && there.contains(&view.me))
+            || self.rejected.iter().any(|it| !there.contains(it))
+    }
+
     /// Every volume as if this daemon had never written it.
     pub fn all_by_others(&self) -> Vec<Changed<VolumeName>> {
         let volume = |(name, now): (&VolumeName, &FileState)| Changed {
@@ -148,8 +156,8 @@ impl Mirror {
         Some((name.clone(), found.reason.clone()))
     }
 
-    /// Returns the names of those that are rejected.
-    fn load_peers(&self, view: &mut View, found: &mut Found, report: &mut Report) -> Vec<String> {
+    /// Returns those that are rejected.
+    fn load_peers(&self, view: &mut View, found: &mut Found, report: &mut Report) -> Vec<NodeId> {
         let mut rejected = Vec::new();
         for name in disk::names(&self.work.join("peers")) {
             // As stock's daemon: a peer that has answered once has a file of its uuid's name. Others are left of a probe that
@@ -159,8 +167,7 @@ impl Mirror {
             let Some(id) = NodeId::parse(&name).filter(is_name) else { continue };
             let peer = self.read(&format!("peers/{name}"), report, |text| {
                 let peer = parse::peer(text)?;
-                rejected
-                    .extend(peer.hostnames.first().filter(|_| parse::is_rejected(text)).cloned());
+                rejected.extend(parse::is_rejected(text).then_some(peer.id));
                 Ok(peer)
             });
             // One that a power cut has emptied is no peer that was detached.

@@ -80,6 +80,10 @@ pub struct Global {
     /// Sweeps that some volume's record may lack, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sweeps: Vec<Sweep>,
+    /// The peers that stock's daemon had rejected on the node whose files the pool has begun with. Their own files forget that
+    /// when their daemon meets this one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rejected: Vec<NodeId>,
 }
 
 /// A change of every volume of the pool in one record, however many volumes there are: whoever
@@ -118,6 +122,7 @@ impl Default for Global {
             options: OptionList::default(),
             swept: 0,
             sweeps: Vec::new(),
+            rejected: Vec::new(),
         }
     }
 }

@@ -18,6 +18,11 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Members that are asked in one look: while the coordination service is away, all nodes ask.
 const ASKED_MAX: usize = 8;
 
+/// A forced quorum and a restore raise a version above those of changes that it does not have.
+fn comes_after(volume: &Volume, known: u32) -> bool {
+    volume.version > known && !volume.lacks(known)
+}
+
 impl LocalNode {
     pub(super) fn newer_volumes(&self, asked: &FindNewerVolumes) -> Vec<VolumeBricks> {
         // Nobody knows yet whether the configuration of a node that is held counts.
@@ -26,13 +31,23 @@ impl LocalNode {
             return Vec::new();
         }
         let view = self.converger.with_kept(&self.store.view());
-        // A forced quorum and a restore raise a version above those of changes that it does not have.
-        let follows = |volume: &Volume, known: u32| volume.version > known && !volume.lacks(known);
         let newer = view
             .volumes
             .values()
-            .filter(|it| asked.versions.get(&it.id.0).is_some_and(|known| follows(it, *known)));
+            .filter(|it| asked.versions.get(&it.id.0).is_some_and(|known| comes_after(it, *known)));
         newer.map(|volume| VolumeBricks::of(volume)).collect()
+    }
+
+    /// The volumes in which the coordination service has replaced bricks of `view`. A copy that stays down does no harm, whichever
+    /// side counts in the end; other differences wait for the takeover or an administrator.
+    fn replaced_in_service(&self, view: &View) -> MemberVolumes {
+        let service = self.store.followed().borrow().view.clone();
+        let replaced = view.volumes.values().filter_map(|here| {
+            let there =
+                service.volumes.get(&here.name).filter(|it| comes_after(it, here.version))?;
+            Some(VolumeBricks::of(there)).filter(|there| there.only_replaces_in(here))
+        });
+        MemberVolumes { name: "The coordination service".to_owned(), volumes: replaced.collect() }
     }
 
     fn follows_service(&self) -> bool {
@@ -90,6 +105,7 @@ pub async fn watch_for_newer_volumes(local: Arc<LocalNode>) {
             // A member that has stopped answering has still had the later version.
             known.retain(|node, _| !follows && view.peers.contains_key(node));
             known.extend(answers);
+            known.insert(view.me, local.replaced_in_service(&view));
             known.retain(|_, member| !member.volumes.is_empty());
             local.supervisor.newer_volumes.set(known.clone());
             if known != before && !known.is_empty() {

@@ -30,12 +30,21 @@ impl VolumeBricks {
         self.bricks.iter().any(|(_, node, path)| (node, path) == (&brick.node, &brick.path))
     }
 
+    /// Whether it differs from `former` by replaced copies alone: every set still has one of its bricks.
+    pub fn only_replaces_in(&self, former: &Volume) -> bool {
+        let mut sets = former.bricks.chunks(former.layout.leaf());
+        self.has_ids_of(former) && sets.all(|set| set.iter().any(|brick| self.has(brick)))
+    }
+
+    fn has_ids_of(&self, former: &Volume) -> bool {
+        self.bricks.iter().map(|(id, ..)| id).eq(former.bricks.iter().map(|it| &it.id))
+    }
+
     /// Whether the clients of the `former` version do harm. They do none for a replaced brick that is down: they note what it
     /// lacks, which counts for the one in its place.
     pub(super) fn forbids(&self, former: &Volume, runs: impl Fn(&Brick) -> bool) -> bool {
-        let are_ids_alike =
-            self.bricks.iter().map(|(id, ..)| id).eq(former.bricks.iter().map(|it| &it.id));
-        !are_ids_alike || former.bricks.iter().any(|brick| !self.has(brick) && runs(brick))
+        !self.has_ids_of(former)
+            || former.bricks.iter().any(|brick| !self.has(brick) && runs(brick))
     }
 }
 
@@ -104,6 +113,10 @@ mod tests {
         check(&["/c", "/b"], true, true);
         check(&["/a", "/b", "/c"], false, true);
         check(&["/a"], false, true);
+        let only_replaces =
+            |paths: &[&str]| VolumeBricks::of(&with(paths)).only_replaces_in(&with(&["/a", "/b"]));
+        assert!(only_replaces(&["/c", "/b"]));
+        assert!(!only_replaces(&["/c", "/d"]) && !only_replaces(&["/a", "/b", "/c"]));
     }
 
     #[tokio::test]

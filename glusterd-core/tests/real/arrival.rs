@@ -374,3 +374,20 @@ fn a_rejected_peer_takes_no_brick_out_of_a_volume() {
     assert_eq!(bricks(&field), ran, "bricks run on");
     assert!(!field.node(3).sh("glusterd check 2>&1").out.contains("Rejected"));
 }
+
+/// Without a rejection the versions say which files are the later ones.
+#[test]
+fn a_node_that_missed_a_replacement_under_stock_follows_the_pool() {
+    let field = stock();
+    field.cut_power(3);
+    let replace = "volume replace-brick a node3:/srv/b/a node1:/srv/b/new commit force";
+    field.until(replace, SETTLE, |field| field.gluster(1, replace).exit == 0);
+    [1, 2].iter().for_each(|node| field.node(*node).end("TERM"));
+    field.each(&[1, 2], |node| field.start(node));
+    field.until("a pool", SETTLE, |field| {
+        field.gluster(1, "volume set a user.mark after").exit == 0
+    });
+    field.start(3);
+    field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    assert_eq!(field.node(3).sh("pgrep -c glusterfsd").out, "0\n");
+}

@@ -372,7 +372,7 @@ fn a_set_whose_bricks_do_not_start_is_taken_out_before_mounts_hear_of_it() {
     assert_eq!(field.node(1).sh("pgrep -c glusterfsd").out, "1\n");
     let made = field
         .client
-        .sh("set -e; for n in $(seq 20); do mkdir /mnt/m/d$n; echo x > /mnt/m/f$n; done");
+        .sh("set -e; for n in $(seq 20); do mkdir /mnt/m/d$n; echo x > /mnt/m/new$n; done");
     assert_eq!(made.exit, 0, "{made:?}");
     // A copy stays, since mounts have heard of it at once.
     let refused =

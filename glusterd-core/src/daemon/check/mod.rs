@@ -51,7 +51,9 @@ pub async fn check(settings: &Settings, open: OpenUrl) -> anyhow::Result<Command
         .iter()
         .map(|damage| format!("{}: {}", damage.path.display(), damage.reason))
         .collect();
-    findings.extend(loaded.rejected.iter().map(|name| {
+    let rejected =
+        loaded.rejected.iter().filter_map(|id| loaded.view.peers.get(id)?.hostnames.first());
+    findings.extend(rejected.map(|name| {
         format!(
             "{name}: stock's daemon has it as 'Peer Rejected'. Compare 'gluster volume info' there and here: where bricks differ, \
              'glusterd coordinator keep' asks after the exchange which side counts"
