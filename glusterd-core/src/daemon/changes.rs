@@ -2,7 +2,9 @@
 //! administrator has changed the files: what is taken over, and what somebody has to decide.
 
 use super::decision::risk_line;
-use super::reconcile::{Sides, Verdict, has_missed_limits, judge, taken_options, taken_volume};
+use super::reconcile::{
+    Sides, Verdict, has_missed_limits, is_merely_behind, judge, taken_options, taken_volume,
+};
 use crate::boot::Side;
 use crate::mirror::{Changed, ChangedBesideInfo, Changes, options_state, text, volume_state};
 use crate::model::{
@@ -111,8 +113,12 @@ impl Comparison<'_> {
     /// not be the later one. It decides nothing then that puts data or clients at risk.
     fn is_version_no_proof(&self, name: &VolumeName, sides: Sides) -> bool {
         let Some((files, now)) = self.files.volumes.get(name).zip(sides.now) else { return false };
-        let there = self.versioned.view.volumes.get(name);
+        let view = &self.versioned.view;
+        let there = view.volumes.get(name);
+        let has_begun_with_majority = 2 * view.global.rejected.len() < view.peers.len();
         self.was_apart
+            && !(has_begun_with_majority
+                && there.is_some_and(|there| is_merely_behind(files, there)))
             && sides.taken.is_none_or(|taken| taken.digest != now.digest)
             && there.is_none_or(|there| !risks(files, there).is_empty())
     }

@@ -205,6 +205,13 @@ impl Volume {
         version > self.version || self.forced_at.iter().any(|at| is_left_out(version, *at))
     }
 
+    /// The brick that has taken the place of one of the `former` state, as a copy in a set that has kept another brick.
+    pub fn replacement_of(&self, former: &Volume, old: &Brick) -> Option<&Brick> {
+        let has = |brick: &Brick| self.bricks.iter().any(|it| it.reference() == brick.reference());
+        let set = former.bricks.chunks(former.layout.leaf()).find(|set| set.contains(old))?;
+        self.bricks.iter().find(|it| it.id == old.id).filter(|_| !has(old) && set.iter().any(has))
+    }
+
     /// Somebody has decided between this state and one of `version`. Nodes beyond other forced quorums still have to ask.
     pub fn accept_version(&mut self, version: u32) {
         self.forced_at.retain(|at| !is_left_out(version, *at));

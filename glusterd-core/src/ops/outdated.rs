@@ -45,7 +45,7 @@ impl LocalNode {
         let replaced = view.volumes.values().filter_map(|here| {
             let there =
                 service.volumes.get(&here.name).filter(|it| comes_after(it, here.version))?;
-            Some(VolumeBricks::of(there)).filter(|there| there.only_replaces_in(here))
+            VolumeBricks::with_replacements(here, there)
         });
         MemberVolumes { name: "The coordination service".to_owned(), volumes: replaced.collect() }
     }

@@ -30,10 +30,13 @@ impl VolumeBricks {
         self.bricks.iter().any(|(_, node, path)| (node, path) == (&brick.node, &brick.path))
     }
 
-    /// Whether it differs from `former` by replaced copies alone: every set still has one of its bricks.
-    pub fn only_replaces_in(&self, former: &Volume) -> bool {
-        let mut sets = former.bricks.chunks(former.layout.leaf());
-        self.has_ids_of(former) && sets.all(|set| set.iter().any(|brick| self.has(brick)))
+    /// The `former` state with the copies that `later` has replaced, in the version of `later`. `None`: there are none.
+    pub fn with_replacements(former: &Volume, later: &Volume) -> Option<VolumeBricks> {
+        let now = |old: &Brick| later.replacement_of(former, old).unwrap_or(old).clone();
+        let bricks: Vec<Brick> = former.bricks.iter().map(now).collect();
+        let (id, version) = (later.id, later.version);
+        (bricks != former.bricks)
+            .then(|| VolumeBricks::of(&Volume { id, version, bricks, ..former.clone() }))
     }
 
     fn has_ids_of(&self, former: &Volume) -> bool {
@@ -113,10 +116,13 @@ mod tests {
         check(&["/c", "/b"], true, true);
         check(&["/a", "/b", "/c"], false, true);
         check(&["/a"], false, true);
-        let only_replaces =
-            |paths: &[&str]| VolumeBricks::of(&with(paths)).only_replaces_in(&with(&["/a", "/b"]));
-        assert!(only_replaces(&["/c", "/b"]));
-        assert!(!only_replaces(&["/c", "/d"]) && !only_replaces(&["/a", "/b", "/c"]));
+        let replaced =
+            |paths: &[&str]| VolumeBricks::with_replacements(&with(&["/a", "/b"]), &with(paths));
+        assert_eq!(
+            replaced(&["/c", "/b", "/d", "/e"]),
+            Some(VolumeBricks::of(&with(&["/c", "/b"])))
+        );
+        assert_eq!((replaced(&["/c", "/d"]), replaced(&["/a", "/b", "/c"])), (None, None));
     }
 
     #[tokio::test]
