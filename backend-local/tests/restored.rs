@@ -166,6 +166,8 @@ async fn a_restored_majority_takes_over_what_the_third_has() {
     for name in ["a", "b", "c"] {
         put(&pool.handle(2), name).await;
     }
+    // Two masters are enough for a change, so the third may not have the last one yet.
+    pool.agrees(&["c"]).await;
     pool.stop(&[2, 3]).await;
     pool.restore(2);
     pool.restore(3);
@@ -186,6 +188,8 @@ async fn a_majority_that_was_set_back_takes_over_what_the_third_has() {
     for name in ["a", "b", "c"] {
         put(&pool.handle(2), name).await;
     }
+    // Two masters are enough for a change, so the third may not have the last one yet.
+    pool.agrees(&["c"]).await;
     pool.stop(&[2, 3]).await;
     pool.set_back(2);
     pool.set_back(3);
