@@ -63,7 +63,7 @@ pub async fn refuse_mounts_without_server(
     cx: &PlanContext<'_>,
     volume: &Volume,
 ) -> Result<(), Refusal> {
-    let Some(away) = first_away(cx) else { return Ok(()) };
+    let Some(away) = first_away(cx).filter(|_| volume.is_started()) else { return Ok(()) };
     let Some(machines) = without_server(cx, volume).await else { return Ok(()) };
     Err(Refusal::staged(format!(
         "Mounts of {} on {machines} seem to have no connection to a glusterd that is in the pool now, and would not hear of the new \
@@ -101,21 +101,20 @@ pub async fn refuse_mounts_of_old_brick(
 /// Some addresses, if for 15 seconds more machines have mounts at a brick than get the volume's volfile from the daemons that are here.
 async fn without_server(cx: &PlanContext<'_>, volume: &Volume) -> Option<String> {
     let (mut nodes, begun) = (holders(cx.view, volume), Instant::now());
-    while volume.is_started() {
+    loop {
         let mounts = mounts_at_bricks(cx, volume, &mut nodes).await;
         let served = cx.ask_all(cx.alive(), FindServed { volume: volume.name.to_string() }).await;
-        // A daemon of a former build does not tell whom it serves.
+        // A daemon that does not answer, or is of a former build, may serve any of them.
         let served: Vec<_> = served.into_iter().map(|(_, it)| it.ok()).collect::<Option<_>>()?;
         let machines = unserved(&mounts, &served.into_iter().flatten().collect());
         if machines.is_empty() {
-            break;
+            return None;
         }
         if begun.elapsed() >= CONNECT_TIME {
             return Some(machines.join(", "));
         }
         tokio::time::sleep(PAUSE).await;
     }
-    None
 }
 
 fn first_away<'a>(cx: &PlanContext<'a>) -> Option<&'a String> {

@@ -290,8 +290,7 @@ fn start_anew(volume: &mut Volume) {
 pub(super) fn risks(files: &Volume, service: &Volume) -> String {
     let mut told = Vec::new();
     for (answer, kept, other) in [(Side::Service, service, files), (Side::Files, files, service)] {
-        let is_left_out =
-            |brick: &&Brick| !kept.bricks.iter().any(|it| it.reference() == brick.reference());
+        let is_left_out = |brick: &&Brick| !kept.has_brick_at(brick);
         let gone: Vec<String> =
             other.bricks.iter().filter(is_left_out).map(|it| it.spec().to_string()).collect();
         if !gone.is_empty() {

@@ -90,10 +90,8 @@ pub fn has_missed_limits(files: &Volume, there: &Volume) -> bool {
 
 /// Whether the service has a higher version in which every brick of the files is still there, or is a copy that was replaced.
 pub fn is_merely_behind(files: &Volume, there: &Volume) -> bool {
-    let is_accounted_for = |brick: &Brick| {
-        there.bricks.iter().any(|it| it.reference() == brick.reference())
-            || there.replacement_of(files, brick).is_some()
-    };
+    let is_accounted_for =
+        |brick: &Brick| there.has_brick_at(brick) || there.replacement_of(files, brick).is_some();
     files.id == there.id
         && files.version < there.version
         && files.bricks.iter().all(is_accounted_for)
@@ -199,15 +197,7 @@ mod tests {
 
     #[test]
     fn files_are_merely_behind_if_they_lose_no_brick_but_replaced_copies() {
-        let with = |version: u32, paths: &[&str]| {
-            let mut volume = Volume { version, ..sample::volume("v", paths) };
-            volume
-                .bricks
-                .iter_mut()
-                .zip(0..)
-                .for_each(|(brick, n)| brick.id = format!("v-client-{n}"));
-            volume
-        };
+        let with = |version: u32, paths: &[&str]| Volume { version, ..sample::numbered(paths) };
         let check = |version: u32, paths: &[&str], want: bool| {
             assert_eq!(
                 is_merely_behind(&with(3, &["/a", "/b"]), &with(version, paths)),

@@ -51,7 +51,7 @@ fn socket_option<'s>(settings: &'s Settings, name: &str) -> Option<&'s str> {
     settings.other_options.iter().rfind(|(key, _)| is_meant(key)).map(|(_, value)| value.as_str())
 }
 
-/// As with stock's daemon, `glusterd.vol` names the files of the listening end alone.
+/// As with stock's daemon, `glusterd.vol` names certificate, key and bundle of the listening end alone.
 fn listening_files(settings: &Settings) -> CertificateFiles {
     let usual = CertificateFiles::in_folder(certificate_folder_here());
     let named = |name| socket_option(settings, name).map(PathBuf::from);

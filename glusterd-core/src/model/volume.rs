@@ -205,9 +205,14 @@ impl Volume {
         version > self.version || self.forced_at.iter().any(|at| is_left_out(version, *at))
     }
 
+    /// Whether it has a brick at that node and path.
+    pub fn has_brick_at(&self, brick: &Brick) -> bool {
+        self.bricks.iter().any(|it| it.reference() == brick.reference())
+    }
+
     /// The brick that has taken the place of one of the `former` state, as a copy in a set that has kept another brick.
     pub fn replacement_of(&self, former: &Volume, old: &Brick) -> Option<&Brick> {
-        let has = |brick: &Brick| self.bricks.iter().any(|it| it.reference() == brick.reference());
+        let has = |brick: &Brick| self.has_brick_at(brick);
         let set = former.bricks.chunks(former.layout.leaf()).find(|set| set.contains(old))?;
         self.bricks.iter().find(|it| it.id == old.id).filter(|_| !has(old) && set.iter().any(has))
     }

@@ -33,7 +33,7 @@ impl PoolNodes {
         // A member that has lost the coordination service keeps its session for as long as `session_ttl_s` says. One that was
         // just being restarted answers the second time.
         let silent = self.running(silent, until).await;
-        self.without_session(silent.clone()).await;
+        let _asked_again_either_way = self.without_session(silent.clone()).await;
         let (held_too, still_silent) = self.held_and_silent(&silent, until).await;
         held.extend(held_too);
         cut_off.extend(still_silent);

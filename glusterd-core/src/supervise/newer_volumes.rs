@@ -93,22 +93,14 @@ impl NewerVolumes {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sample::{OTHER, volume};
+    use super::super::sample::{OTHER, numbered, volume};
     use super::*;
 
     #[test]
     fn former_clients_do_harm_beside_other_bricks_and_replaced_ones_that_run() {
-        let with = |paths: &[&str]| {
-            let mut volume = volume("v", paths);
-            volume
-                .bricks
-                .iter_mut()
-                .zip(0..)
-                .for_each(|(brick, n)| brick.id = format!("v-client-{n}"));
-            volume
-        };
         let check = |paths: &[&str], runs: bool, want: bool| {
-            let found = VolumeBricks::of(&with(paths)).forbids(&with(&["/a", "/b"]), |_| runs);
+            let found =
+                VolumeBricks::of(&numbered(paths)).forbids(&numbered(&["/a", "/b"]), |_| runs);
             assert_eq!(found, want, "{paths:?} {runs}");
         };
         check(&["/a", "/b"], true, false);
@@ -116,11 +108,12 @@ mod tests {
         check(&["/c", "/b"], true, true);
         check(&["/a", "/b", "/c"], false, true);
         check(&["/a"], false, true);
-        let replaced =
-            |paths: &[&str]| VolumeBricks::with_replacements(&with(&["/a", "/b"]), &with(paths));
+        let replaced = |paths: &[&str]| {
+            VolumeBricks::with_replacements(&numbered(&["/a", "/b"]), &numbered(paths))
+        };
         assert_eq!(
             replaced(&["/c", "/b", "/d", "/e"]),
-            Some(VolumeBricks::of(&with(&["/c", "/b"])))
+            Some(VolumeBricks::of(&numbered(&["/c", "/b"])))
         );
         assert_eq!((replaced(&["/c", "/d"]), replaced(&["/a", "/b", "/c"])), (None, None));
     }

@@ -39,6 +39,15 @@ pub fn volume(text: &str, paths: &[&str]) -> Volume {
     Volume { status: Status::Started, start_epoch: 1, ..new }
 }
 
+/// The volume `v`, whose bricks have their ids by their positions, as after `replace-brick`.
+pub fn numbered(paths: &[&str]) -> Volume {
+    let mut volume = volume("v", paths);
+    for (position, brick) in volume.bricks.iter_mut().enumerate() {
+        brick.id = format!("v-client-{position}");
+    }
+    volume
+}
+
 /// A snapshot of the volume `parent`, without bricks; taken in 1970.
 pub fn snapshot(text: &str, parent: &str) -> VolumeSnapshot {
     let taken = SnapshotName::parse(text).unwrap();

@@ -1,7 +1,7 @@
 //! `snapshot restore`: the volume lives on the snapshot's bricks from then on, on ZFS on clones of them, and the snapshot is gone.
 //!
 //! One change. The bricks from before stay where they are, unused, unless they came out of a snapshot themselves:
-//! then they are removed. Facts: glusterd-snapshot.c:640-1130 (v10.3).
+//! then they are removed, except on ZFS. Facts: glusterd-snapshot.c:640-1130 (v10.3).
 
 use super::find;
 use super::taking::{BrickRefusals, NewBricks, Writers, plan, take};
