@@ -50,7 +50,7 @@ fn open(
         let connect_timeout = Duration::from_secs(settings.coordinator.connect_timeout_s.into());
         let opts = OpenOpts { connect_timeout, ..OpenOpts::default() };
         if url == "local:" {
-            let place = settings.workdir.join("coordination/local");
+            let place = settings.store_folder();
             let local = backend_local::LocalConfig {
                 name: identity.node.to_string(),
                 listen: Some(daemon::store_listens(&settings)),
@@ -81,7 +81,7 @@ fn open_url(
         let connect_timeout = Duration::from_secs(settings.coordinator.connect_timeout_s.into());
         let opts = OpenOpts { connect_timeout, ..OpenOpts::default() };
         if url == "local:" {
-            let place = settings.workdir.join("coordination/local");
+            let place = settings.store_folder();
             let local =
                 backend_local::LocalConfig { open: opts, ..backend_local::LocalConfig::new(place) };
             return backend_local::offline(&local).await;

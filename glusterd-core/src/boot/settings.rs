@@ -86,6 +86,11 @@ impl Settings {
     pub fn family(&self) -> Family {
         self.address_family.unwrap_or_default()
     }
+
+    /// Where the built-in store keeps its files.
+    pub fn store_folder(&self) -> PathBuf {
+        self.workdir.join(crate::host::STORE_FOLDER)
+    }
 }
 
 /// The texts found, each with its name; `None` where there is no such file.

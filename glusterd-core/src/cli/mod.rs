@@ -39,6 +39,7 @@ mod replication;
 mod replication_workers;
 mod reset;
 mod set;
+mod shards;
 mod small;
 mod snapshot;
 mod start;

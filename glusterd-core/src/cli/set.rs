@@ -9,6 +9,7 @@ use super::exports::{EXPORT_STAYS, change_exports, ended_exports};
 use super::graphs::VolumeGraphs;
 use super::masters;
 use super::replication::refuse_deafness;
+use super::shards::check_shards;
 use crate::host::NODE_ARGUMENT;
 use crate::model::{Global, NodeId, Refusal};
 use crate::ops::{
@@ -98,6 +99,7 @@ impl Operation for SetVolume {
         }
         let change = apply_set(&pool, &set, &graphs)?;
         check_encryption(cx, &change).await?;
+        check_shards(cx, &change).await?;
         change_exports(cx, &change).await?;
         common::put_id(cx.view, volume, reply);
         let mut first = ended_exports(cx, &change);

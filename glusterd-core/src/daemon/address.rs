@@ -62,7 +62,7 @@ pub fn store_address(settings: &Settings) -> Option<String> {
 /// This node's built-in store, for commands that work on it while the daemon is stopped.
 pub(super) fn stopped_store(settings: &Settings) -> LocalConfig {
     let address = store_address(settings).unwrap_or_default();
-    LocalConfig { address, ..LocalConfig::new(settings.workdir.join("coordination/local")) }
+    LocalConfig { address, ..LocalConfig::new(settings.store_folder()) }
 }
 
 fn at(settings: &Settings, host: &str) -> String {

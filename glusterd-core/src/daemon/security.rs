@@ -96,7 +96,7 @@ pub fn findings(settings: &Settings) -> Vec<String> {
     let mut secrets = vec![certificate_folder_here().join("glusterfs.key")];
     secrets.push(listening_files(settings).key);
     secrets.dedup();
-    secrets.push(settings.workdir.join("coordination/local/key"));
+    secrets.push(settings.store_folder().join("key"));
     secrets.extend(settings.http.tls.as_ref().map(|(_, key)| key.clone()));
     let is_readable = |path: &Path| {
         let found = std::fs::metadata(path);

@@ -4,7 +4,9 @@ use super::parts::DaemonParts;
 use crate::health::{ClientCounter, ReportSource, RollbackWatch, keep_registered};
 use crate::membership::{self, Announcement};
 use crate::ops::hold_beside_other_stores;
-use crate::tasks::{keep_task_counts, lead_upkeep, start_late_bricks, tend_sessions};
+use crate::tasks::{
+    keep_services, keep_signers, keep_task_counts, lead_upkeep, start_late_bricks, tend_sessions,
+};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -33,6 +35,8 @@ impl DaemonParts {
         tokio::spawn(tend_sessions(self.local.clone(), self.health.clone()));
         tokio::spawn(keep_task_counts(self.local.clone()));
         tokio::spawn(start_late_bricks(self.local.clone()));
+        tokio::spawn(keep_services(self.local.clone()));
+        tokio::spawn(keep_signers(self.local.clone()));
         tokio::spawn(self.health.clone().follow());
         self.report_health();
         tokio::spawn(self.local.departures.clone().watch(self.store.subscribe()));

@@ -56,6 +56,7 @@ impl ReportSource {
             held: held.as_deref(),
             is_unreached: self.own_store.as_ref().is_some_and(|own| own.is_unreached()),
             set_back: &self.rollbacks.subscribe().borrow(),
+            without_signer: &self.supervisor.bricks_without_signer(),
             unreadable: &self.unreadable,
             sample: &sample,
             clients: &self.clients.subscribe().borrow(),

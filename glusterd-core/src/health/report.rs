@@ -67,6 +67,11 @@ pub enum Symptom {
         brick: String,
         other: String,
     },
+    /// Its process lacks a thread that signs files for bitrot detection.
+    SignerMissing {
+        volume: String,
+        brick: String,
+    },
     ServiceDown {
         service: String,
         /// Of a service that each volume has for itself.
@@ -150,6 +155,7 @@ pub struct OwnState<'a> {
     /// The leader of the built-in store does not reach it.
     pub is_unreached: bool,
     pub set_back: &'a BTreeSet<BrickKey>,
+    pub without_signer: &'a BTreeSet<BrickKey>,
     /// Volumes of another daemon whose files could not be read at the start, each with the reason.
     pub unreadable: &'a [(VolumeName, String)],
     pub sample: &'a NodeSample,
@@ -177,6 +183,8 @@ pub fn report(own: OwnState<'_>) -> NodeReport {
     symptoms.extend(away.map(|(volume, address)| Symptom::ThinArbiterAway { volume, address }));
     let set_back = own.set_back.iter().filter_map(|key| named(own.view, key));
     symptoms.extend(set_back.map(|(volume, brick)| Symptom::BrickSetBack { volume, brick }));
+    let unsigned = own.without_signer.iter().filter_map(|key| named(own.view, key));
+    symptoms.extend(unsigned.map(|(volume, brick)| Symptom::SignerMissing { volume, brick }));
     for (key, other) in &own.sample.swapped {
         let (named, other) = (named(own.view, key), other.clone());
         symptoms.extend(named.map(|(volume, brick)| Symptom::BrickSwapped {
@@ -299,6 +307,7 @@ mod tests {
             kept: &[],
             is_unreached: false,
             set_back: &BTreeSet::new(),
+            without_signer: &BTreeSet::new(),
             unreadable: &[],
             sample: &sample,
             clients: &clients,

@@ -35,6 +35,8 @@ pub struct PoolFacts<'a> {
     pub split_brain: &'a BTreeMap<VolumeName, u64>,
     pub without_key: &'a [KeylessMember],
     pub misplaced: &'a [MisplacedMember],
+    /// Members that have not got a change of the pool for long.
+    pub lagging: &'a BTreeSet<NodeId>,
     /// Names of the members that run stock's daemon.
     pub with_stock: &'a [String],
 }
@@ -64,6 +66,8 @@ pub fn findings(facts: PoolFacts<'_>) -> Vec<Finding> {
     let without_key = facts.without_key.iter().filter(|it| !has_stock(it.node));
     found.extend(without_key.map(|it| it.finding(&name_of(facts.view, it.node))));
     found.extend(facts.misplaced.iter().map(MisplacedMember::finding));
+    let lagging = facts.lagging.intersection(&facts.view.alive);
+    found.extend(lagging.map(|node| node_lagging(&name_of(facts.view, *node))));
     found.extend(match facts.built_in_store {
         true => facts.servers.lost_masters(facts.view, |node| name_of(facts.view, node)),
         false => facts.servers.lost_servers(),
@@ -120,6 +124,17 @@ fn not_exchanged(name: &str) -> Finding {
         "Install the package of this glusterd on {name}, or go back to that of GlusterFS on all nodes"
     );
     finding("node-not-exchanged", Severity::Error, name, reason, remedy)
+}
+
+fn node_lagging(name: &str) -> Finding {
+    let reason = format!(
+        "{name} is connected and does not get the pool's changes: it serves former volfiles, and commands wait for it"
+    );
+    let remedy = format!(
+        "'glusterd coordinator status' on {name} says how it reaches the coordination service. If small packets get through and large \
+         ones do not ('ping -M do -s SIZE {name}'), put the MTU of its link right. Stopping glusterd there ends the waiting, and no brick"
+    );
+    finding("node-lagging", Severity::Error, name, reason, remedy)
 }
 
 fn node_away(view: &View, peer: &Peer) -> Option<Finding> {
@@ -343,6 +358,7 @@ mod tests {
             without_key: &[],
             with_stock: &[],
             misplaced: &[],
+            lagging: const { &BTreeSet::new() },
         });
         let mut shown: Vec<(&str, &str)> =
             found.iter().map(|finding| (&*finding.code, &*finding.about)).collect();
@@ -383,6 +399,7 @@ mod tests {
             without_key: &[],
             with_stock: &[],
             misplaced: &[],
+            lagging: const { &BTreeSet::new() },
             in_memory,
             servers: ServerFacts::default(),
             late: &[],

@@ -24,6 +24,7 @@ pub(super) fn of_symptom(node: &str, symptom: &Symptom) -> Option<Finding> {
         Symptom::BrickStalled { volume, brick } => brick_stalled(node, volume, brick),
         Symptom::BrickSetBack { volume, brick } => brick_set_back(node, volume, brick),
         Symptom::BrickSwapped { volume, brick, other } => brick_swapped(node, volume, brick, other),
+        Symptom::SignerMissing { volume, brick } => signer_missing(node, volume, brick),
         Symptom::ServiceDown { service, volume } => service_down(node, service, volume.as_deref()),
         Symptom::MountDisconnected(mount) => mount_disconnected(node, mount),
         Symptom::FullDisk { volume, brick, percent } => {
@@ -104,6 +105,18 @@ fn brick_stalled(node: &str, volume: &str, brick: &str) -> Finding {
          PID' continues a process that was stopped. If it is neither, look at the disk ('dmesg')"
     );
     of_volume(volume, finding("brick-stalled", Severity::Error, brick, reason, remedy))
+}
+
+fn signer_missing(node: &str, volume: &str, brick: &str) -> Finding {
+    let reason = format!(
+        "The process of the brick {brick} of {volume} has lost a thread of bitrot detection: new files may not be signed, and \
+         'scrub status' may hang"
+    );
+    let remedy = format!(
+        "While the other copies run and are healed, end that process on {node} ('gluster volume status {volume}' has its number), \
+         then run 'gluster volume start VOLUME force' for each volume that had a brick in it"
+    );
+    of_volume(volume, finding("signer-missing", Severity::Warning, brick, reason, remedy))
 }
 
 /// Of `HOST:PATH`.

@@ -10,6 +10,7 @@ use super::former_files::{
     FormerContents, forget_fragment_versions, forget_vouching, former_contents,
 };
 use super::fs::{BrickFs, RealFs};
+use crate::model::SHARED_STORAGE;
 use nix::libc::{ENODATA, ENOTDIR};
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -18,8 +19,6 @@ use uuid::Uuid;
 const VOLUME_ID: &str = "trusted.glusterfs.volume-id";
 const GFID: &str = "trusted.gfid";
 const TEST: &str = "trusted.glusterfs.test";
-/// Its bricks lie inside the working directory, by design of stock's hook script.
-const SHARED_STORAGE: &str = "gluster_shared_storage";
 
 /// One brick of a volume about to be created or grown.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -12,6 +12,8 @@ use xxhash_rust::xxh64::xxh64;
 
 /// Compiled into stock's programs: neither follows the daemon's options.
 const SOCKET_DIR: &str = "/var/run/gluster";
+/// The files of the built-in store, below the working directory.
+pub const STORE_FOLDER: &str = "coordination/local";
 /// The default working directory, also the one that no brick may lie in.
 pub const WORK_DEFAULT: &str = "/var/lib/glusterd";
 pub const RUN_DEFAULT: &str = "/var/run/gluster";
@@ -77,6 +79,11 @@ impl Dirs {
 
     pub fn brick_pid_file(&self, volume: &Volume, brick: &Brick) -> String {
         format!("{}/{}.pid", self.bricks_run(volume), brick.host_path())
+    }
+
+    /// An empty file, which comes and goes to make the brick load its volfile again.
+    pub fn brick_reload_mark(&self, volume: &Volume, brick: &Brick) -> String {
+        format!("{}/.{}.reloaded", self.bricks_run(volume), brick.host_path())
     }
 
     pub fn brick_socket(&self, volume: &Volume, brick: &Brick) -> String {

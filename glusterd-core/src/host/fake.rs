@@ -154,6 +154,10 @@ impl Host for FakeHost {
         self.state.lock().processes.contains_key(&pid).then(ProcessUsage::default)
     }
 
+    async fn thread_count(&self, _: i32, _: &'static str) -> Option<usize> {
+        None
+    }
+
     async fn read(&self, path: &str, bytes_max: u64) -> io::Result<Vec<u8>> {
         let state = self.state.lock();
         let bytes = state.files.get(path).ok_or_else(absent)?;

@@ -76,7 +76,9 @@ fn may_have_data(brick: &str) -> bool {
 
 /// The name of a file or folder in `brick` that a volume has made.
 pub(super) fn file_of_volume(brick: &str) -> io::Result<Option<String>> {
-    first_of_volume(brick, |name| !is_of_glusterfs(name))
+    // The folder of shards keeps a list of deleted files, also when it is empty.
+    let is_list = |name: &OsStr| name == ".remove_me" && brick.ends_with("/.shard");
+    first_of_volume(brick, |name| !is_of_glusterfs(name) && !is_list(name))
 }
 
 /// Whether `brick` has nothing of a volume that `rm -r *` would remove. That leaves `.shard`, for one.

@@ -36,7 +36,7 @@ pub use brick_dir::{
     BrickPlace, BrickReady, MarkBrick, PrepareBrick, StartBrick, VolumeIdCheck, reason,
 };
 pub use client_mounts::ClientMount;
-pub use dirs::{Dirs, LOG_DEFAULT, RUN_DEFAULT, WORK_DEFAULT};
+pub use dirs::{Dirs, LOG_DEFAULT, RUN_DEFAULT, STORE_FOLDER, WORK_DEFAULT};
 pub use event::{OperatorEvent, ServiceName};
 pub use files::{is_roots_alone, make_folder_of_root};
 pub use filters::VolfileFilters;
@@ -130,6 +130,9 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
 
     /// `None`: it has ended.
     async fn process_usage(&self, pid: i32) -> Option<ProcessUsage>;
+
+    /// How many threads of the process have that name. `None`: it has ended.
+    async fn thread_count(&self, pid: i32, name: &'static str) -> Option<usize>;
 
     /// A whole file of at most `bytes_max` bytes; a longer one is an error.
     async fn read(&self, path: &str, bytes_max: u64) -> io::Result<Vec<u8>>;

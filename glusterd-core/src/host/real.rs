@@ -137,6 +137,10 @@ impl Host for RealHost {
         blocking(move || super::usage::process_usage(pid)).await
     }
 
+    async fn thread_count(&self, pid: i32, name: &'static str) -> Option<usize> {
+        blocking(move || super::usage::thread_count(pid, name)).await
+    }
+
     async fn read(&self, path: &str, bytes_max: u64) -> io::Result<Vec<u8>> {
         let path = path.to_owned();
         blocking(move || files::read(&path, bytes_max)).await

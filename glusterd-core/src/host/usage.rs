@@ -83,6 +83,13 @@ pub(super) fn process_usage(pid: i32) -> Option<ProcessUsage> {
     usage_of(&read(&format!("{pid}/stat"))?, &read(&format!("{pid}/status"))?, &uptime)
 }
 
+/// `None`: the process has ended.
+pub(super) fn thread_count(pid: i32, name: &str) -> Option<usize> {
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).ok()?.flatten();
+    let names = threads.filter_map(|it| std::fs::read_to_string(it.path().join("comm")).ok());
+    Some(names.filter(|it| it.trim_end() == name).count())
+}
+
 fn usage_of(stat: &str, status: &str, uptime: &str) -> Option<ProcessUsage> {
     // The program's name is in brackets and may hold anything.
     let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();

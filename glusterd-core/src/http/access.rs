@@ -40,6 +40,23 @@ pub struct Caller {
     pub user: Option<u32>,
 }
 
+/// What a request has shown to be let in, for answers that go on after it.
+#[derive(Clone, derive_more::Debug)]
+#[debug("ShownToken")]
+pub struct ShownToken {
+    rules: AccessRules,
+    secret: Option<String>,
+}
+
+impl ShownToken {
+    /// Whether the caller would be let in to read now.
+    pub async fn still_holds(&self) -> bool {
+        let (is_local, secret) = (self.rules.is_local, self.secret.as_deref());
+        let known = self.rules.tokens().await;
+        known.is_ok_and(|known| judge(is_local, &known, secret, Right::Read).is_ok())
+    }
+}
+
 /// The user of this machine who holds the other end of a request's connection.
 #[derive(Clone, Copy, Debug)]
 pub struct LocalUser(pub Option<u32>);
@@ -62,7 +79,7 @@ struct KnownTokens {
     are_open: bool,
 }
 
-/// Lets a request through, with its [`Caller`], or answers why not.
+/// Lets a request through, with its [`Caller`] and [`ShownToken`], or answers why not.
 pub async fn check(
     State(access): State<AccessRules>,
     mut request: Request,
@@ -94,7 +111,9 @@ pub async fn check(
             if caller.name.is_none() {
                 caller.user = request.extensions().get::<LocalUser>().and_then(|user| user.0);
             }
+            let secret = secret(request.headers()).map(str::to_owned);
             request.extensions_mut().insert(caller);
+            request.extensions_mut().insert(ShownToken { rules: access, secret });
             next.run(request).await
         }
         Err(Denied::Unknown) => Problem::no_token().into_response(),

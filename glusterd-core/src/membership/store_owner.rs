@@ -3,14 +3,14 @@
 //! A usual recipe rebuilds a node from a neighbour's working directory, with its own uuid written into `glusterd.info`. The store in
 //! that copy has the neighbour's key and vote: a node that used it would take them from the neighbour.
 
-use crate::host::Host;
+use crate::host::{Host, STORE_FOLDER};
 use crate::model::NodeId;
 use uuid::Uuid;
 
 const BYTES_MAX: u64 = 64;
 
 fn path(host: &dyn Host) -> String {
-    format!("{}/coordination/local/owner", host.dirs().work)
+    format!("{}/{STORE_FOLDER}/owner", host.dirs().work)
 }
 
 /// `None`: there is no store, or it does not say.

@@ -64,6 +64,7 @@ fn is_backup(file: FileTimes, noted: i64, is_unchanged: bool) -> bool {
 struct FolderTimes {
     info: i64,
     quota_cksum: Option<i64>,
+    quota_conf: Option<i64>,
     latest_volfile: Option<i64>,
 }
 
@@ -75,16 +76,18 @@ impl FolderTimes {
         Some(FolderTimes {
             info: modified("info")?,
             quota_cksum: modified(quota::CKSUM),
+            quota_conf: modified(quota::CONF),
             latest_volfile,
         })
     }
 
-    /// At its start stock's daemon writes `quota.cksum`, and the `info` of a started volume, again; it leaves the volfiles alone. This
-    /// daemon keeps no `quota.cksum` while quota is off. A copy without times writes all files at about the same time.
+    /// At its start stock's daemon writes `quota.cksum`, and the `info` of a started volume, again; it leaves `quota.conf` alone, and
+    /// the volfiles but for an upgrade. This daemon keeps no `quota.cksum` while quota is off. A copy without times writes all files at about the same time.
     ///
     /// Source: seen on 10.3 and 11.1.
     fn show_start_of_stock(self, noted: i64, has_quota: bool) -> bool {
-        let is_copy = has_quota && self.latest_volfile.is_none_or(|it| !is_later(self.info, it));
+        let mut left_alone = [self.quota_conf, self.latest_volfile].into_iter().flatten();
+        let is_copy = has_quota && !left_alone.any(|it| is_later(self.info, it));
         self.info > noted && self.quota_cksum.is_some_and(|it| it > noted) && !is_copy
     }
 }
@@ -189,9 +192,13 @@ mod tests {
             ("a start, and then a restore with times", 10_000, Some(89_900), 5_000, false, false),
         ];
         for (what, info, quota_cksum, volfile, has_quota, expected) in cases {
-            let times = FolderTimes { info, quota_cksum, latest_volfile: Some(volfile) };
+            let (quota_conf, latest_volfile) = (has_quota.then_some(volfile), Some(volfile));
+            let times = FolderTimes { info, quota_cksum, quota_conf, latest_volfile };
             assert_eq!(times.show_start_of_stock(NOTED, has_quota), expected, "{what}");
         }
+        let [quota_cksum, quota_conf, latest_volfile] = [89_900, 5_000, 95_000].map(Some);
+        let upgraded = FolderTimes { info: 90_000, quota_cksum, quota_conf, latest_volfile };
+        assert!(upgraded.show_start_of_stock(NOTED, true));
     }
 
     #[test]

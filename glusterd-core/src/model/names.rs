@@ -7,6 +7,10 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use uuid::Uuid;
 
+/// The volume that carries state of the whole pool. Only clients with its login may mount it, its bricks lie inside the working
+/// directory, and they share no process with bricks of other volumes.
+pub const SHARED_STORAGE: &str = "gluster_shared_storage";
+
 /// Letters, digits, `_` and `-`, not starting with `-`; 1 to 255 bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, Display)]
 #[serde(try_from = "String", into = "String")]

@@ -19,6 +19,7 @@ mod found_daemon;
 mod ganesha;
 mod held;
 mod kept;
+mod lagging;
 mod mailbox;
 mod marks;
 mod message;

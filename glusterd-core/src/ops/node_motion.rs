@@ -174,6 +174,13 @@ impl LocalNode {
         found.map_err(|error| Refusal::staged(crate::host::reason(&error)))
     }
 
+    pub(super) async fn find_shard(&self, brick: &str) -> Result<Option<String>, Refusal> {
+        match self.host.file_of_volume(&format!("{brick}/.shard")).await {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+            found => found.map_err(|error| Refusal::staged(crate::host::reason(&error))),
+        }
+    }
+
     pub(super) async fn fragment_versions(
         &self,
         asked: &GetFragmentVersions,

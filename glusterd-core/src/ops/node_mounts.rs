@@ -33,7 +33,12 @@ impl LocalNode {
             holders.into_iter().take(ASKED_MAX).map(|node| timeout(ANSWER_TIMEOUT, ask(node)));
         let address = ip.to_canonical().to_string();
         let answers = join_all(asked).await.into_iter().flatten().flatten();
-        answers.flat_map(MountsByBrick::into_values).map(|it| it.contains(&address)).max()
+        let has_mount =
+            answers.flat_map(MountsByBrick::into_values).map(|it| it.contains(&address)).max();
+        if has_mount.is_none() {
+            tracing::warn!(volume = name, address, "no brick says whether it has that mount");
+        }
+        has_mount
     }
 
     pub(super) async fn find_mounts(&self, volume: &str) -> Result<MountsByBrick, Refusal> {

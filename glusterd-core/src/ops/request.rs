@@ -211,6 +211,8 @@ requests! {{
     FindOpenFile: FindOpenFile { volume: String, path: String, } -> Option<String>;
     /// Name a file or folder that a volume has made on this brick.
     FindAnyFile: FindAnyFile { path: String, } -> Option<String>;
+    /// Name a shard of a file on this brick.
+    FindShard: FindShard { path: String, } -> Option<String>;
     /// Make the other copies remember, through a mount of `volfile`, that the bricks with these ids lack
     /// everything.
     BlameEmpty: BlameEmpty {

@@ -78,6 +78,7 @@ impl LocalNode {
             NodeRequest::FragmentVersions(r) => response(r, self.fragment_versions(r).await),
             NodeRequest::FindOpenFile(r) => response(r, Ok(self.find_open_file(r).await)),
             NodeRequest::FindAnyFile(r) => response(r, self.find_any_file(&r.path).await),
+            NodeRequest::FindShard(r) => response(r, self.find_shard(&r.path).await),
             NodeRequest::BlameEmpty(r) => response(r, self.blame_empty(r).await),
             // What the installed release's own programs do, and files for them.
             NodeRequest::Execute(r) => response(r, self.run_program(r).await),

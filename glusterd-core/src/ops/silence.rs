@@ -27,6 +27,7 @@ pub(super) fn bounded(request: &NodeRequest, until: Instant) -> Instant {
         | NodeRequest::FragmentVersions(_)
         | NodeRequest::FindOpenFile(_)
         | NodeRequest::FindAnyFile(_)
+        | NodeRequest::FindShard(_)
         | NodeRequest::FindMember(_)
         | NodeRequest::FindMounts(_)
         | NodeRequest::FindServed(_)

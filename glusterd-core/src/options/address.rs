@@ -28,10 +28,19 @@ pub fn admits(allow: Option<&str>, reject: Option<&str>, client: IpAddr) -> bool
     allow.is_none_or(is_allowed) && reject.is_none_or(is_left)
 }
 
-/// Whether `auth.allow` has an entry `/DIRECTORY(ADDRESS|…)` that may be for this client.
-pub fn may_admit_to_directory(allow: &str, client: IpAddr) -> bool {
+/// Whether `auth.allow` has an entry `/DIRECTORY(ADDRESS|…)` with this client's address.
+pub fn admits_to_directory(allow: &str, client: IpAddr) -> bool {
+    directory_clients(allow).any(|entry| covers(entry, client) == Some(true))
+}
+
+/// The host names in such entries.
+pub fn directory_host_names(allow: &str) -> impl Iterator<Item = &str> {
+    directory_clients(allow).filter(|it| !is_network(it) && !is_ipv4(it) && !is_ipv6(it))
+}
+
+fn directory_clients(allow: &str) -> impl Iterator<Item = &str> {
     let lists = words(allow, ',').filter_map(|entry| entry.split_once('(')?.1.split(')').next());
-    lists.flat_map(|list| words(list, '|')).any(|entry| covers(entry, client) != Some(false))
+    lists.flat_map(|list| words(list, '|'))
 }
 
 /// `None`: only a name server could tell.
@@ -114,9 +123,11 @@ mod tests {
 
     #[test]
     fn entries_with_directories_may_admit_by_address_or_by_name() {
-        let may = |allow| may_admit_to_directory(allow, [10, 0, 0, 2].into());
-        assert!(may("/a(10.0.0.1),/b(10.0.0.3|10.0.0.2)") && may("/a(*)") && may("/a(host)"));
-        assert!(!may("/a(10.0.0.1|10.1.0.0/16)") && !may("10.0.0.2"));
+        let may = |allow| admits_to_directory(allow, [10, 0, 0, 2].into());
+        assert!(may("/a(10.0.0.1),/b(10.0.0.3|10.0.0.2)") && may("/a(*)"));
+        assert!(!may("/a(10.0.0.1|10.1.0.0/16|host)") && !may("10.0.0.2"));
+        let names = directory_host_names("/a(10.0.0.1|10.1.0.0/16|h1),/b(*|h2)");
+        assert_eq!(names.collect::<Vec<_>>(), ["h1", "h2"]);
     }
 
     #[test]

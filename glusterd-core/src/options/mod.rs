@@ -31,7 +31,7 @@ mod unmapped;
 mod user_translator;
 mod value;
 
-pub use address::{admits, may_admit_to_directory};
+pub use address::{admits, admits_to_directory, directory_host_names};
 pub use apply::{OptionChange, apply_set, switch_ganesha};
 pub use creation::{refresh_op_versions, set_client_threads, set_creation_defaults};
 pub use facts::{NodeFacts, OldClient};

@@ -20,8 +20,8 @@ use super::rule::{RuleContext, check_rule, client_op_version, clients_understand
 use super::user_translator::user_translator;
 use super::value::check_value;
 use crate::model::{
-    Global, OP_VERSION_10, Refusal, SCHEDULE, SnapshotSchedule, Status, Transport, Volume,
-    VolumeName,
+    Global, OP_VERSION_10, Refusal, SCHEDULE, SHARED_STORAGE, SnapshotSchedule, Status, Transport,
+    Volume, VolumeName,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -73,7 +73,6 @@ pub struct Set<'a> {
     pub special: bool,
 }
 
-const SHARED_STORAGE: &str = "gluster_shared_storage";
 const OP_VERSION: &str = "cluster.op-version";
 const NO_TEXT: &str = "Error, Validation Failed";
 

@@ -32,6 +32,8 @@ pub struct ServedVolfile {
     pub text: Vec<u8>,
     /// Where the process keeps its pid: told to a self-heal daemon that serves many volumes.
     pub pid_file: Option<String>,
+    /// Other members' daemons would give it to the asker too, so it is told of them.
+    pub is_served_elsewhere: bool,
 }
 
 /// A started snapshot of a volume.
@@ -112,7 +114,7 @@ impl Handshake {
         if let Some(pid_file) = spec.pid_file {
             extra.set_str("pidfile", pid_file);
         }
-        let mut servers = self.source.servers();
+        let mut servers = if spec.is_served_elsewhere { self.source.servers() } else { Vec::new() };
         // A client that has come by loopback goes on connecting from there. It would turn to another machine when this
         // daemon restarts, fail for ever, and hear of no change any more.
         if from.peer().ip().is_some_and(|ip| ip.to_canonical().is_loopback()) {
@@ -304,6 +306,7 @@ mod tests {
             known.then(|| ServedVolfile {
                 text: format!("volume {:?}\n", from.peer()).into_bytes(),
                 pid_file,
+                is_served_elsewhere: true,
             })
         }
 

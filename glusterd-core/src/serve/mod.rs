@@ -34,6 +34,7 @@ pub mod stock_peers;
 pub mod tables;
 pub mod undo;
 pub mod unused_bricks;
+mod volfile_rules;
 
 pub use commands::{CommandDone, CommandLog, Commands, GivenCommand};
 pub use dispatch::{Narrowed, Program, Reject, Table};

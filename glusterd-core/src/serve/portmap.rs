@@ -1,8 +1,8 @@
 //! The portmap program: bricks say where they listen, clients ask.
 //!
 //! The registry itself is the supervisor's; TCP only, as in stock. What is signed in or out counts from
-//! root on this machine alone. Others are answered as if it did: a brick whose own daemon is away comes to
-//! another member's, and would take a refusal for a failed start.
+//! root on this machine alone. Others are answered as if it did: a brick whose host name is a translated address
+//! comes from there, and would take a refusal for a failed start.
 //!
 //! Facts: xlators/mgmt/glusterd/src/glusterd-pmap.c:406-680 (v10.3).
 

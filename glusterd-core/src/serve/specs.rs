@@ -4,8 +4,8 @@
 //! brick is given is what hooks and tools see on disk, with or without a coordinator.
 //!
 //! Anybody gets a volume's volfile for clients, as from stock. Those of bricks and daemons hold the login
-//! that no volume refuses, so they are for the pool's machines: root on this one, and members, whose bricks
-//! come here while their own daemon is away.
+//! that no volume refuses, so they are for root on this machine. Other members get none: their users have
+//! their address too, and their bricks and daemons ask nobody but the daemon beside them.
 //!
 //! Other users of this machine have its address and not its rights. They get the volfile with the login only
 //! where the bricks would turn their programs away without it, as they do with stock: a virtual machine that
@@ -15,16 +15,20 @@
 use super::handshake::{ServedVolfile, SnapshotRow, VolfileSource};
 use super::origin::Origin;
 use super::registry::Connection;
+use super::volfile_rules::{
+    VolfileReader, brick_of, is_internal, is_open_to, is_open_to_all, is_served_elsewhere,
+};
 use crate::host::Host;
 use crate::membership::AddressOwner;
 use crate::mirror::Mirror;
 use crate::model::{NodeId, OP_VERSION_10, Release, Volume, VolumeSnapshot, daemon_port};
-use crate::options::{admits, may_admit_to_directory};
+use crate::options::{admits_to_directory, directory_host_names};
 use crate::rpc::Dict;
 use crate::store::View;
+use crate::supervise::volfile_ending;
 use crate::volgen::{self, VolfileTarget};
 use async_trait::async_trait;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
@@ -37,7 +41,7 @@ use uuid::Uuid;
 
 /// Far above the volfile of the largest volume.
 const VOLFILE_BYTES_MAX: u64 = 32 << 20;
-/// For finding out from which of its addresses this machine reaches the bricks.
+/// For finding out from which of its addresses this machine reaches the bricks, and where a name of `auth.allow` leads.
 const WAYS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A node that has just started has caught up with the coordination service by then.
@@ -64,16 +68,6 @@ pub type FindMount =
 pub type WhyOutdated =
     Arc<dyn Fn(NodeId, Arc<Volume>) -> BoxFuture<'static, Option<String>> + Send + Sync>;
 
-/// Who asks for a volfile.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum VolfileReader {
-    /// Root on this machine: bricks, daemons and mounts.
-    Root,
-    /// Another user of this machine.
-    User,
-    Remote(IpAddr),
-}
-
 /// A [`VolfileSource`] on this node's mirror.
 #[derive(derive_more::Debug)]
 #[debug("MirrorSpecs({host:?})")]
@@ -93,7 +87,23 @@ pub struct MirrorSpecs {
 }
 
 impl MirrorSpecs {
-    /// Whether the asker is on a machine of the pool. In doubt it is not: a member that is up serves its own bricks.
+    /// Whether the volfile is of a brick of this node whose host name leads to the address. A brick calls its daemon by that name, and
+    /// comes from that address if a router translates it.
+    async fn is_own_brick_at(&self, target: &VolfileTarget, ip: IpAddr) -> bool {
+        let me = (self.view)().me;
+        match brick_of(target).filter(|(_, brick)| brick.node == me) {
+            Some((_, brick)) => self.is_of_pool(ip).await && self.leads_to(&brick.host, ip).await,
+            None => false,
+        }
+    }
+
+    /// A name that is not resolved in time leads nowhere.
+    async fn leads_to(&self, name: &str, ip: IpAddr) -> bool {
+        let found = timeout(WAYS_TIMEOUT, self.host.addresses(name)).await;
+        matches!(found, Ok(Ok(addresses)) if addresses.contains(&ip))
+    }
+
+    /// Whether the asker is on a machine of the pool. In doubt it is not.
     async fn is_of_pool(&self, ip: IpAddr) -> bool {
         match (self.address_owner)(ip).await {
             AddressOwner::Member => true,
@@ -148,7 +158,7 @@ impl MirrorSpecs {
             VolfileReader::Root => true,
             _ if !is_internal(&target, reader) => true,
             VolfileReader::User => false,
-            VolfileReader::Remote(ip) => self.is_of_pool(ip).await,
+            VolfileReader::Remote(ip) => self.is_own_brick_at(&target, ip).await,
         };
         if !is_for_reader {
             info!(id, ?reader, "a volfile of the pool's own processes is not for others");
@@ -160,8 +170,10 @@ impl MirrorSpecs {
             VolfileReader::User => !self.is_admitted(volume).await,
             VolfileReader::Remote(ip) => {
                 matches!(spec, volgen::Spec::Client { .. })
-                    && is_closed_to(volume, ip)
+                    && !is_open_to(volume, ip)
                     && self.is_of_pool(ip).await
+                    // Its mount of a directory needs no login, which would open all others.
+                    && !self.has_directory_for(volume, ip).await
                     // Guests and containers have a member's address too. In doubt a mount that runs must not end.
                     && (self.has_mount)(volume.clone(), ip).await.unwrap_or(true)
             }
@@ -199,6 +211,14 @@ impl MirrorSpecs {
         matches!(timeout(WAYS_TIMEOUT, found).await, Ok(Ok(true)))
     }
 
+    /// Whether `auth.allow` lets the client into a directory.
+    async fn has_directory_for(&self, volume: &Volume, client: IpAddr) -> bool {
+        let allow = volume.options.value("auth.allow").unwrap_or_default();
+        let lookups: Vec<_> =
+            directory_host_names(allow).map(|name| self.leads_to(name, client)).collect();
+        admits_to_directory(allow, client) || join_all(lookups).await.contains(&true)
+    }
+
     /// A brick of release 10 that starts or still runs where 11 is installed: it does not know all
     /// translators that the file has.
     fn for_former_release(&self, target: &VolfileTarget, op_version_max: u32) -> Option<String> {
@@ -212,6 +232,32 @@ impl MirrorSpecs {
         }
         let facts = volgen::Facts { release: Release::default(), ..self.mirror.facts(&view) };
         volgen::graph(volume, *spec, &facts).ok().map(|graph| graph.text())
+    }
+
+    /// `path`: of its file in the mirror.
+    async fn text(
+        &self,
+        target: &VolfileTarget,
+        path: String,
+        op_version_max: u32,
+    ) -> Option<Vec<u8>> {
+        let without_file = self.for_former_release(target, op_version_max);
+        if let Some(text) = without_file.or_else(|| self.mirror.unwritten(&(self.view)(), target)) {
+            let (mirror, _turn) = (self.mirror.clone(), FILTER_TURN.lock().await);
+            let text = tokio::task::spawn_blocking(move || mirror.filtered(path.as_ref(), text));
+            return Some(text.await.ok()?.into_bytes());
+        }
+        match self.host.read(&path, VOLFILE_BYTES_MAX).await {
+            Ok(text) => Some(text),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                debug!(path, "a volfile that is not written yet");
+                None
+            }
+            Err(error) => {
+                warn!(path, %error, "cannot read a volfile");
+                None
+            }
+        }
     }
 
     fn locate(&self, target: &VolfileTarget) -> (String, Option<String>) {
@@ -228,44 +274,10 @@ impl MirrorSpecs {
     }
 }
 
-fn is_open_to_all(volume: &Volume) -> bool {
-    let options = &volume.options;
-    !options.contains("auth.reject") && options.value("auth.allow").is_none_or(|allow| allow == "*")
-}
-
-/// Whether the bricks let a client in by its address alone.
-fn is_open_to(volume: &Volume, client: IpAddr) -> bool {
-    let [allow, reject] = ["auth.allow", "auth.reject"].map(|option| volume.options.value(option));
-    is_open_to_all(volume) || admits(allow, reject, client.to_canonical())
-}
-
-/// Whether a mount from there needs the login. One that is let into a directory does not, and the login would open all others.
-fn is_closed_to(volume: &Volume, client: IpAddr) -> bool {
-    let allow = volume.options.value("auth.allow").unwrap_or_default();
-    !is_open_to(volume, client) && !may_admit_to_directory(allow, client.to_canonical())
-}
-
 /// That of a brick here which asks by a former name of this node.
 fn renamed(view: &View, id: &str) -> Option<VolfileTarget> {
     let name = id.rsplit('/').next()?.split('.').next()?;
     volgen::lookup_of_former_name(view.any_volume(name)?, id, view.me)
-}
-
-/// Whether the volfile is for processes of the pool alone. That of a proxy's clients has the volume's login, and the
-/// proxy looks at no address: it is for those too whom the bricks would let in.
-fn is_internal(target: &VolfileTarget, reader: VolfileReader) -> bool {
-    match target {
-        VolfileTarget::Service(_) => true,
-        VolfileTarget::Volume { volume, spec, .. } => match spec {
-            volgen::Spec::Client { trusted, .. } => *trusted,
-            volgen::Spec::GfproxyClient => {
-                let is_refused =
-                    matches!(reader, VolfileReader::Remote(ip) if !is_open_to(volume, ip));
-                is_refused || volume.options.flag("config.gfproxyd") != Some(true)
-            }
-            _ => true,
-        },
-    }
 }
 
 #[async_trait]
@@ -299,24 +311,11 @@ impl VolfileSource for MirrorSpecs {
         }
         let target = self.target(id, self.reader(from).await).await?;
         let (path, pid_file) = self.locate(&target);
-        let without_file = self.for_former_release(&target, op_version_max);
-        if let Some(text) = without_file.or_else(|| self.mirror.unwritten(&(self.view)(), &target))
-        {
-            let (mirror, _turn) = (self.mirror.clone(), FILTER_TURN.lock().await);
-            let text = tokio::task::spawn_blocking(move || mirror.filtered(path.as_ref(), text));
-            return Some(ServedVolfile { text: text.await.ok()?.into_bytes(), pid_file });
+        let mut text = self.text(&target, path, op_version_max).await?;
+        if let Some((volume, brick)) = brick_of(&target) {
+            text.extend(volfile_ending(&*self.host, volume, brick).await);
         }
-        match self.host.read(&path, VOLFILE_BYTES_MAX).await {
-            Ok(text) => Some(ServedVolfile { text, pid_file }),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                debug!(path, "a volfile that is not written yet");
-                None
-            }
-            Err(error) => {
-                warn!(path, %error, "cannot read a volfile");
-                None
-            }
-        }
+        Some(ServedVolfile { text, pid_file, is_served_elsewhere: is_served_elsewhere(&target) })
     }
 
     fn servers(&self) -> Vec<String> {
@@ -537,8 +536,8 @@ mod tests {
             ("gfproxy-client/v1", "trusted-v1.tcp-gfproxy-fuse.vol"),
         ] {
             check(&files, id, tcp("10.0.0.9"), None).await;
-            check(&files, id, tcp("10.0.0.2"), Some(file)).await;
-            // Not while a member is looked for, whose address this could be.
+            check(&files, id, tcp("10.0.0.1"), Some(file)).await;
+            check(&files, id, tcp("10.0.0.2"), None).await;
             check(&files, id, tcp("10.0.0.3"), None).await;
             check(&files, id, user("10.0.0.1"), None).await;
             check(&files, id, user("10.0.0.4"), None).await;
@@ -560,7 +559,7 @@ mod tests {
         check("10.0.0.8", "10.0.0.8", true).await;
         check("10.0.0.8", "10.0.0.9", false).await;
         // A member.
-        check("10.0.0.8", "10.0.0.2", true).await;
+        check("10.0.0.8", "10.0.0.2", false).await;
     }
 
     /// This machine speaks to bricks from 10.0.0.1.

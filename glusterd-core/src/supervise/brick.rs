@@ -9,12 +9,10 @@
 use super::launch::{GLUSTERFSD, LaunchContext, server_port};
 use super::record::{BrickKey, BrickRecords, Running, State, bricks_of};
 use crate::host::{Command, Dirs, Process};
-use crate::model::{Brick, OptionList, Volume, VolumeName, strip_dash_path};
+use crate::model::{Brick, OptionList, SHARED_STORAGE, Volume, VolumeName, strip_dash_path};
 use crate::store::View;
 use std::collections::BTreeSet;
 
-/// Never shares a process with bricks of other volumes.
-const SHARED_STORAGE: &str = "gluster_shared_storage";
 /// `cluster.max-bricks-per-process` where it is not set; 0 is no limit.
 const MUX_BRICKS_MAX: usize = 250;
 

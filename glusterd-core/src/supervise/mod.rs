@@ -3,8 +3,8 @@
 //! What is wanted comes from the view alone; what is, from records of what this daemon started or
 //! found. Pure functions compare (`brick`, `service`, `shd`), drivers act (`brick_work`,
 //! `service_work`). Nothing is respawned because it died: a change of the volume, a forced start or a
-//! new daemon brings it back, as in stock. Monitors of geo-replication are (`replication`), and bricks that
-//! have not come up yet are tried again (`brick_retry`).
+//! new daemon brings it back, as in stock. Monitors of geo-replication are (`replication`), and so are
+//! services for which writes wait; bricks that have not come up yet are tried again (`brick_retry`).
 //!
 //! Facts: xlators/mgmt/glusterd/src/glusterd-utils.c:2077-2712, :6267-7070, glusterd-svc-mgmt.c,
 //! glusterd-shd-svc.c, glusterd-svc-helper.c (v10.3).
@@ -45,6 +45,8 @@ mod serving;
 mod session_trouble;
 mod shd;
 mod shd_work;
+mod signer_work;
+mod signers;
 mod strays;
 mod supervisor;
 mod swapped;
@@ -64,6 +66,7 @@ pub use service::{
 };
 pub use serving::Failure;
 pub use session_trouble::SessionTrouble;
+pub use signer_work::volfile_ending;
 pub use supervisor::{CallFailed, DeadProcess, ObservedRebalance, Supervisor};
 pub use swapped::swapped_with;
 pub use turns::Turns;

@@ -42,6 +42,8 @@ pub struct ServiceKind {
     pub needs: fn(&Volume) -> bool,
     /// Whether it works on bricks of its own node alone, and has nothing to do on one without any.
     pub is_for_local_bricks: bool,
+    /// Whether clients' writes wait for it, so that it is started again when it has died.
+    pub holds_up_writes: bool,
     /// Node scope: below the working directory. Volume scope: after the volume's name.
     pub volfile: &'static str,
     pub pid_file: &'static str,
@@ -58,6 +60,7 @@ pub static SNAPD: ServiceKind = ServiceKind {
     scope: ServiceScope::Volume,
     needs: has_snapshot_access,
     is_for_local_bricks: false,
+    holds_up_writes: false,
     volfile: "-snapd.vol",
     pid_file: "-snapd.pid",
     tail: &["--no-mem-accounting"],
@@ -75,6 +78,7 @@ pub static SELF_HEAL: ServiceKind = ServiceKind {
     scope: ServiceScope::Attached,
     needs: |volume| volume.layout.kind != Kind::Distribute,
     is_for_local_bricks: false,
+    holds_up_writes: false,
     volfile: "",
     pid_file: "",
     tail: &[],
@@ -89,6 +93,7 @@ pub static QUOTAD: ServiceKind = ServiceKind {
     scope: ServiceScope::Node,
     needs: has_quota,
     is_for_local_bricks: false,
+    holds_up_writes: true,
     volfile: "quotad/quotad.vol",
     pid_file: "quotad.pid",
     tail: &["--process-name", "quotad"],
@@ -103,6 +108,7 @@ pub static BITD: ServiceKind = ServiceKind {
     scope: ServiceScope::Node,
     needs: has_bitrot,
     is_for_local_bricks: true,
+    holds_up_writes: false,
     volfile: "bitd/bitd-server.vol",
     pid_file: "bitd.pid",
     tail: &["--global-timer-wheel", "--process-name", "bitd"],
@@ -123,6 +129,7 @@ pub static SCRUB: ServiceKind = ServiceKind {
     scope: ServiceScope::Node,
     needs: has_bitrot,
     is_for_local_bricks: true,
+    holds_up_writes: false,
     volfile: "scrub/scrub-server.vol",
     pid_file: "scrub.pid",
     tail: &["--global-timer-wheel", "--process-name", "scrub"],
@@ -137,6 +144,7 @@ static GFPROXYD: ServiceKind = ServiceKind {
     scope: ServiceScope::Volume,
     needs: |volume| volume.options.flag("config.gfproxyd") == Some(true),
     is_for_local_bricks: false,
+    holds_up_writes: true,
     volfile: ".gfproxyd.vol",
     pid_file: ".gfproxyd.pid",
     tail: &[],
@@ -153,7 +161,7 @@ fn has_quota(volume: &Volume) -> bool {
     volume.options.flag("features.quota") == Some(true)
 }
 
-fn has_bitrot(volume: &Volume) -> bool {
+pub(super) fn has_bitrot(volume: &Volume) -> bool {
     volume.options.flag("features.bitrot") == Some(true)
 }
 

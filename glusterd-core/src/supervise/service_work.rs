@@ -52,6 +52,41 @@ impl Supervisor {
         failures
     }
 
+    /// Starts those again that have died and for which writes wait. `false`: there was none. Nothing is started while all bricks of
+    /// the node are down, as after `stop-all-gluster-processes.sh`.
+    pub async fn restart_services(self: &Arc<Supervisor>, view: &Arc<View>) -> bool {
+        let states: Vec<State> = self.bricks.lock().values().map(|it| it.state.clone()).collect();
+        if states.contains(&State::Dead) && states.iter().all(|it| it.running().is_none()) {
+            return false;
+        }
+        let mut has_tried = false;
+        for kind in SERVICES.into_iter().filter(|kind| kind.holds_up_writes) {
+            for name in self.volumes_of(kind, view) {
+                let service = ServiceInstance { kind, volume: name.as_deref() };
+                has_tried |= self.serving.alone(self.restart_service(view, service)).await;
+            }
+        }
+        has_tried
+    }
+
+    /// Whether it was tried. One whose volumes have changed is left to the turn that has written their volfiles.
+    async fn restart_service(
+        self: &Arc<Supervisor>,
+        view: &Arc<View>,
+        service: ServiceInstance<'_>,
+    ) -> bool {
+        let dead = self.services.lock().get(&key(service)).cloned();
+        let dead = dead.filter(|it| it.state == State::Dead && it.stamp == wanted(view, service));
+        let Some(ServiceRecord { stamp, topology, .. }) = dead else { return false };
+        let (name, volume) = (service.kind.name, service.volume);
+        tracing::warn!(name, volume, "a service is started again, since writes wait for it");
+        let outcome = self.launch_service(view, service).await;
+        if let Err(text) = self.record_service(service, stamp, topology, outcome) {
+            tracing::error!(service = name, volume, text, "service failed");
+        }
+        true
+    }
+
     /// The volumes that need one, and those of which a daemon is known; `None` for a node's daemon.
     fn volumes_of(&self, kind: &ServiceKind, view: &View) -> BTreeSet<Option<String>> {
         match kind.scope {

@@ -49,6 +49,12 @@ impl Serving {
         }
         done.1.clone()
     }
+
+    /// Does `work` while nobody brings these daemons in line.
+    pub(super) async fn alone<T>(&self, work: impl Future<Output = T>) -> T {
+        let _turn = self.done.lock().await;
+        work.await
+    }
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use super::replication::{MonitorRecord, SessionKey};
 use super::service::{SELF_HEAL, SERVICES, ServiceKey, ServiceKind, ServiceRecord, daemons_of};
 use super::serving::{Failure, Serving};
 use super::shd::ShdRecord;
+use super::signers::SignerRecord;
 use super::turns::Turns;
 use crate::host::Host;
 use crate::model::{Volume, VolumeName};
@@ -20,7 +21,7 @@ use crate::rpc::brick::{BrickAnswer, BrickProc};
 use crate::rpc::client::CallError;
 use crate::store::{Freshness, View};
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -85,6 +86,7 @@ pub struct Supervisor {
     /// The pid files that were there before this daemon started a brick, each with the name of its folder.
     pub(super) first_pid_files: tokio::sync::OnceCell<Vec<(String, String)>>,
     pub(super) first_quorum: FirstQuorum,
+    pub(super) signers: Mutex<HashMap<Running, SignerRecord>>,
     pub(super) launching: Semaphore,
     pub(super) launching_ports: Mutex<BTreeSet<u16>>,
     /// Held while a brick looks for a process to share.
@@ -121,6 +123,7 @@ impl Supervisor {
             strays_ended: AtomicBool::new(false),
             first_pid_files: Default::default(),
             first_quorum: FirstQuorum::default(),
+            signers: Mutex::default(),
             launching: Semaphore::new(LAUNCHES_MAX),
             launching_ports: Mutex::default(),
             multiplexing: tokio::sync::Mutex::default(),

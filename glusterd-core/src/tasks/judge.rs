@@ -35,6 +35,7 @@ pub struct LeaderObservations {
     /// Names of servers of the coordination service that take no connections.
     pub silent_servers: watch::Sender<Vec<String>>,
     pub misplaced: watch::Sender<Vec<MisplacedMember>>,
+    pub lagging: watch::Sender<BTreeSet<NodeId>>,
 }
 
 /// Returns when the coordinator's watch has ended, or nothing can be written for now.
@@ -54,8 +55,8 @@ pub async fn judge(
     let (reports, mut last) = (open_reports(store).await?, last_written(store, &key).await?);
     let (mut changes, mut views) = (reports.follow(), store.subscribe());
     let (mut late, mut silent) = (observed.late.subscribe(), observed.silent_servers.subscribe());
-    let (mut contradicting, mut misplaced) =
-        (observed.split_brain.found(), observed.misplaced.subscribe());
+    let mut contradicting = observed.split_brain.found();
+    let (mut moved, mut lagging) = (observed.misplaced.subscribe(), observed.lagging.subscribe());
     loop {
         let view = views.borrow_and_update().view.clone();
         let (now, mut pause) = (host.unix_time_s(), PAUSE);
@@ -67,7 +68,8 @@ pub async fn judge(
                 (late.borrow_and_update().clone(), contradicting.borrow_and_update().clone());
             let without_key = without_key(own_store, &view).await?;
             let silent = silent.borrow_and_update().clone();
-            let misplaced = misplaced.borrow_and_update().clone();
+            let misplaced = moved.borrow_and_update().clone();
+            let lagging = lagging.borrow_and_update().clone();
             let facts = PoolFacts {
                 view: &view,
                 reports: &reports,
@@ -78,6 +80,7 @@ pub async fn judge(
                 split_brain: &split_brain,
                 without_key: &without_key,
                 misplaced: &misplaced,
+                lagging: &lagging,
                 with_stock: &store.stock_members.names(&view),
             };
             let found = findings(facts);
@@ -102,7 +105,8 @@ pub async fn judge(
             _ = late.changed() => {}
             _ = silent.changed() => {}
             _ = contradicting.changed() => {}
-            _ = misplaced.changed() => {}
+            _ = moved.changed() => {}
+            _ = lagging.changed() => {}
             () = sleep(INTERVAL) => {}
         }
         sleep(pause).await;

@@ -58,6 +58,7 @@ pub async fn lead_upkeep(
                 () = observed.split_brain.run(&*host) => {}
                 () = call_servers(&store, &*host, &observed.silent_servers) => {}
                 () = look_for_members(&store, &*host, &**member_client, &observed.misplaced) => {}
+                () = local.look_for_lagging(&observed.lagging) => {}
                 () = keep_dumps(&store, &*host, &dumps) => {}
                 () = keep_trimmed(&store, &leadership) => {}
                 () = schedules::keep_schedules(&engine, &*host, &observed.late) => return,

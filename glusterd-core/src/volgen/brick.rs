@@ -10,8 +10,7 @@ use super::VolgenError;
 use super::debug;
 use super::engine::{Build, plain, server_specials, set_login, set_ssl};
 use super::graph::Graph;
-use super::spec::SHARED_STORAGE;
-use crate::model::{Brick, Kind};
+use crate::model::{Brick, Kind, SHARED_STORAGE};
 use crate::options::TranslatorNode;
 
 /// One brick's graph under construction.

@@ -15,8 +15,8 @@ mod spec;
 
 pub use graph::Graph;
 pub use spec::{
-    SHARED_STORAGE, ServiceVolfile, Spec, VolfileTarget, Wire, file_name, lookup,
-    lookup_in_snapshot, lookup_of_former_name, specs,
+    ServiceVolfile, Spec, VolfileTarget, Wire, file_name, lookup, lookup_in_snapshot,
+    lookup_of_former_name, specs,
 };
 
 use crate::model::{NodeId, Release, Volume, VolumeName};

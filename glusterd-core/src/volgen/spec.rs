@@ -8,14 +8,11 @@
 //! (docs/differences.md).
 
 use crate::model::{
-    Brick, Kind, NodeId, SnapshotName, Status, Transport, Volume, VolumeName, VolumeSnapshot,
-    strip_dash_path,
+    Brick, Kind, NodeId, SHARED_STORAGE, SnapshotName, Status, Transport, Volume, VolumeName,
+    VolumeSnapshot, strip_dash_path,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// The volume that carries cluster-wide state: only trusted clients may mount it.
-pub const SHARED_STORAGE: &str = "gluster_shared_storage";
 
 /// A volfile of one volume. Bricks are given by their position in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

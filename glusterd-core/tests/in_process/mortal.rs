@@ -211,6 +211,10 @@ macro_rules! through {
                 self.host.process_usage(pid).await
             }
 
+            async fn thread_count(&self, pid: i32, name: &'static str) -> Option<usize> {
+                self.host.thread_count(pid, name).await
+            }
+
             /// Waiting changes nothing, and a daemon always waits for its processes.
             async fn exited(&self, target: &ProcessRef, bound: Option<Duration>) -> bool {
                 self.host.exited(target, bound).await

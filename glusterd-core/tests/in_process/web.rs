@@ -260,6 +260,25 @@ fn tokens_that_others_can_read_or_write_change_nothing() {
     check(0o600, 65534, StatusCode::FORBIDDEN);
 }
 
+#[test]
+fn a_watch_ends_when_its_token_is_taken_back() {
+    let pool = formed(3, 169);
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("tokens");
+    std::fs::write(&file, "read r 22222222222222222222\n").unwrap();
+    let host = Arc::new(RealHost::new(Dirs::default()));
+    let rules = AccessRules { host, token_file: Some(file.clone()), is_local: false };
+    let router = served_by_rules(&pool, 0, &LookGate::new(LookGate::TURNS), Arc::default(), rules);
+    let request =
+        Request::get("/api/v1/watch").header("authorization", "Bearer 22222222222222222222");
+    let answer = pool.wait(router.oneshot(request.body(Body::empty()).unwrap()));
+    let mut events = answer.unwrap().into_body().into_data_stream();
+    assert!(pool.wait(events.next()).is_some());
+    std::fs::write(&file, "read other 33333333333333333333\n").unwrap();
+    done(create(&pool, 0, "w"));
+    assert!(pool.wait(events.next()).is_none());
+}
+
 /// Whoever was away for a moment hears what has changed meanwhile, and nothing if nothing has.
 #[test]
 fn a_watch_goes_on_from_the_event_heard_last() {

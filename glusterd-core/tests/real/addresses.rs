@@ -1,8 +1,7 @@
 //! Nodes with several addresses: of both families, or several on one network.
 
 use super::field::{Backend, Field, Plan, SETTLE};
-
-const STOCK: &str = "/usr/sbin/glusterd --pid-file=/run/glusterd.pid";
+use super::sandbox::STOCK;
 
 /// Two nodes on which stock's daemon has made a pool, and has ended.
 fn former_pool_of_stock(field: &Field) {

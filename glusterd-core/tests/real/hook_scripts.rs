@@ -64,3 +64,29 @@ END
         "create 0\nstart status=0 0\nset status=1 1\nstop status=1 user.a=1 1\ndelete status=2 user.a=1 0\n"
     );
 }
+
+/// It takes nobody without its login, and the hook script mounts it by the node's name.
+#[test]
+fn the_shared_storage_stays_mounted_across_a_restart_and_a_change() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    own_etc(&field);
+    field.must(1, "volume set all cluster.enable-shared-storage enable");
+    let (node, place) = (field.node(3), "/run/gluster/shared_storage");
+    let is_mounted = || node.sh(&format!("grep -q {place} /proc/mounts")).exit == 0;
+    field.until("it is mounted", SETTLE, |_| is_mounted());
+    node.end("TERM");
+    field.until("the mount has lost its daemon", SETTLE, |_| {
+        node.sh("grep -q 'disconnected from remote-host' /var/log/glusterfs/*shared_storage.log")
+            .exit
+            == 0
+    });
+    field.start(3);
+    field.must(1, "volume set gluster_shared_storage performance.write-behind off");
+    field.until("the mount has the change", SETTLE, |_| {
+        let volfile = node.sh(&format!("ls {place}/ && cat {place}/.meta/graphs/active/volfile"));
+        assert!(is_mounted(), "{}", field.logs());
+        volfile.exit == 0 && !volfile.out.contains("performance/write-behind")
+    });
+    assert_eq!(node.sh(&format!("touch {place}/f")).exit, 0);
+    assert_eq!(field.node(1).sh(&format!("test -e {place}/f")).exit, 0);
+}

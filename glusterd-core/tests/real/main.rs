@@ -51,6 +51,7 @@ mod sandbox;
 mod secure;
 mod service;
 mod set_back;
+mod signers;
 mod snapshots;
 mod stock_between;
 mod thin_arbiter;

@@ -155,9 +155,9 @@ fn bricks_and_logins_are_the_pools_own() {
     );
     as_nobody(field.node(1), &user);
     must(field.node(1), &format!("{LOGINS}\nassert shown('127.0.0.1', 'v')"));
-    // A member's brick may come here, and so it may when no name can be resolved any more.
-    let member = format!("{LOGINS}\nassert all(shown('10.9.1.2', key) for key in {keys})");
-    must(field.node(2), &member);
+    // Nor does a user of another node get more, who has a member's address.
+    as_nobody(field.node(2), &user.replace("'127.0.0.1', ", "'10.9.2.2', "));
+    // A brick starts when no name can be resolved any more.
     assert_eq!(
         field.node(1).sh("printf '127.0.0.1 localhost\\n10.9.1.2 node1\\n' > /run/hosts").exit,
         0
@@ -168,13 +168,8 @@ fn bricks_and_logins_are_the_pools_own() {
     field.until("its brick is back", SETTLE, |field| {
         field.node(1).sh("pgrep -x glusterfsd").exit == 0
     });
-    // Without names only the coordination service knows where the member is.
-    field.until("the member is seen", SETTLE, |field| field.connected(1) == 1);
-    must(field.node(2), &member);
     as_nobody(field.node(1), &user);
-    let stranger = format!("{LOGINS}\nassert not shown('10.9.1.2', 'shd/v')");
-    field.until("who is who", SETTLE, |field| python(&field.client, &stranger).exit == 0);
-    must(field.node(2), &member);
+    must(&field.client, &format!("{LOGINS}\nassert not shown('10.9.1.2', 'shd/v')"));
 }
 
 /// The node's address is not allowed, so its mount depends on the volume's login.
@@ -182,7 +177,8 @@ fn bricks_and_logins_are_the_pools_own() {
 fn a_mount_of_a_node_keeps_its_login_at_another_daemon() {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);
     field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
-    field.must(1, &format!("volume set v auth.allow {}", address(CLIENT)));
+    let allow = format!("'/({}),/other(node2|gone.invalid)'", address(CLIENT));
+    field.must(1, &format!("volume set v auth.allow {allow}"));
     field.must(1, "volume start v");
     let node = field.node(3);
     let mounted = node.sh("mount -t glusterfs node3:/v /mnt/m");
@@ -214,6 +210,8 @@ fn a_mount_of_a_node_keeps_its_login_at_another_daemon() {
         .node(2)
         .sh("mount -t glusterfs node1:/v/sub /mnt/m && ls /mnt/m && grep /mnt/m /proc/mounts");
     assert_eq!(mounted.exit, 0, "{mounted:?}");
+    must(field.node(2), without_login);
+    field.must(1, "volume set v auth.allow '/sub(node2)'");
     must(field.node(2), without_login);
 }
 

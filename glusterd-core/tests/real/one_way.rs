@@ -278,3 +278,20 @@ fn changes_go_on_while_large_packets_to_the_leader_are_dropped() {
     field.must(other, "volume create v replica 3 node{1,2,3}:/srv/b/v{1,2,3,4,5,6} force");
     field.agree(&[1, 2, 3]).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
 }
+
+/// Heartbeats are small, so the node keeps its session.
+#[test]
+fn a_member_that_gets_no_large_packets_is_named() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2}:/srv/b/v{1,2,3} force");
+    field.drop_large_packets(3, true);
+    field.node(1).sh("timeout 2 gluster volume set v user.a b");
+    let is_named = |field: &Field| field.node(1).sh("glusterd health").out.contains("node-lagging");
+    field.until("it is named", SETTLE, is_named);
+    assert!(
+        field.node(1).sh("glusterd health").out.contains("node3 is connected and does not get")
+    );
+    field.drop_large_packets(3, false);
+    field.until("it has caught up", SETTLE, |field| !is_named(field));
+    field.agree(&[1, 2, 3]).unwrap();
+}

@@ -2,8 +2,7 @@
 
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::findings::WITH_OWN_CLOCK;
-
-const STOCK: &str = "/usr/sbin/glusterd --pid-file=/run/glusterd.pid";
+use super::sandbox::STOCK;
 
 fn must(field: &Field, node: usize, script: &str) {
     let done = field.node(node).sh(script);

@@ -365,6 +365,52 @@ fn a_reset_leaves_shards_and_ipv6() {
     assert_eq!(left("volume reset v transport.address-family"), [false, false, false]);
 }
 
+/// GlusterFS's issue 321.
+#[test]
+fn sharding_stays_on_while_files_have_shards() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node{2,3}:/srv/b/v force");
+    field.must(1, "volume set v features.shard on features.shard-block-size 4MB");
+    field.must(1, "volume start v");
+    field.must(1, "volume set v features.shard off");
+    field.must(1, "volume set v features.shard on");
+    field.mount("v");
+    assert_eq!(field.client.sh("head -c 10M /dev/zero > /mnt/m/large").exit, 0);
+    for spelling in ["features.shard off", "shard disable"] {
+        let refused = field.gluster(1, &format!("volume set v {spelling}"));
+        assert!(refused.err.contains(":/srv/b/v has shards."), "{refused:?}");
+    }
+    assert_eq!(field.client.sh("rm /mnt/m/large").exit, 0);
+    let off = "volume set v features.shard off";
+    field.until("the shards are gone", SETTLE, |field| field.gluster(1, off).exit == 0);
+
+    field.must(1, "volume set v features.shard on");
+    field.node(3).end("TERM");
+    let refused = field.gluster(1, off);
+    assert!(refused.err.contains("node3:/srv/b/v cannot be asked for shards."), "{refused:?}");
+    field.must(1, "volume reset v features.shard force");
+}
+
+/// GlusterFS's issue 4095. Without time-outs a brick asks the quota daemon at every write.
+#[test]
+fn writes_go_on_when_a_quota_daemon_dies() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    for rest in ["enable", "limit-usage / 500MB", "soft-timeout 0", "hard-timeout 0"] {
+        field.must(1, &format!("volume quota v {rest}"));
+    }
+    field.mount("v");
+    let writer = Writer::begin(&field.client);
+    let quotad = || field.node(2).sh("pgrep -f 'volfile-id gluster/quota[d]'").out;
+    let before = quotad();
+    assert_eq!(field.node(2).sh(&format!("kill -9 {before}")).exit, 0);
+    field.until("another one runs", SETTLE, |_| !["", &before].contains(&&*quotad()));
+    assert_eq!(field.client.sh("echo x > /mnt/m/later && sync /mnt/m/later").exit, 0);
+    assert_eq!(field.node(2).read("/srv/b/v/later"), "x\n");
+    writer.end(&field.client);
+}
+
 /// As oVirt's playbook does for a node that was installed anew.
 #[test]
 fn a_brick_that_is_down_can_be_replaced_by_itself() {

@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
+/// Starts stock's daemon, whichever kind the machine is of.
+pub const STOCK: &str = "/usr/sbin/glusterd --pid-file=/run/glusterd.pid";
 /// Whose daemon is `glusterd` in the sandbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {

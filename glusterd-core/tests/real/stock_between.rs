@@ -2,10 +2,9 @@
 //! is back.
 
 use super::field::{Backend, Field, Plan, SETTLE};
-use super::sandbox::{Kind, Sandbox};
+use super::sandbox::{Kind, STOCK, Sandbox};
 use super::writer::Writer;
 
-const STOCK: &str = "/usr/sbin/glusterd --pid-file=/run/glusterd.pid";
 const NODES: [usize; 3] = [1, 2, 3];
 
 fn bricks(machine: &Sandbox) -> String {
@@ -341,9 +340,23 @@ fn bricks_that_stock_has_added_to_a_backup_are_not_given_up() {
 /// Stock's daemon changes nothing, and serves a brick that the later configuration has taken out.
 #[test]
 fn bricks_that_stock_has_served_from_a_backup_are_not_given_up() {
+    stock_serves_a_backup(|_| (), |_| ());
+}
+
+/// An upgrade of GlusterFS makes the volfiles anew, so that most files are as new as those of a copy.
+#[test]
+fn a_served_backup_is_known_with_quota_and_new_volfiles() {
+    stock_serves_a_backup(
+        |field| drop(field.must(1, "volume quota a enable")),
+        |field| on_all(field, "touch /var/lib/glusterd/vols/a/*.vol"),
+    );
+}
+
+fn stock_serves_a_backup(before_backup: fn(&Field), under_stock: fn(&Field)) {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);
     field.must(1, &format!("volume create a {}", on_each_node("/srv/b/a")));
     field.must(1, "volume start a");
+    before_backup(&field);
     field.agree(&NODES).unwrap();
     on_all(&field, "tar cf /run/backup.tar -C /var/lib/glusterd vols");
     field.must(1, "volume remove-brick a node3:/srv/b/a force");
@@ -352,12 +365,14 @@ fn bricks_that_stock_has_served_from_a_backup_are_not_given_up() {
     on_all(&field, "tar xf /run/backup.tar -C /var/lib/glusterd");
     exchange_for_stock(&field);
     field.until("all is up", SETTLE, |field| {
-        field.must(1, "volume status a").matches(" Y ").count() == 3
+        let status = field.must(1, "volume status a");
+        status.lines().filter(|it| it.starts_with("Brick") && it.contains(" Y ")).count() == 3
     });
     field.mount("a");
     let made = field.client.sh("mkdir /mnt/m/d && cd /mnt/m/d && touch $(seq 40)");
     assert_eq!(made.exit, 0, "{made:?}");
     let ran = field.each(&NODES, |node| bricks(field.node(node)));
+    under_stock(&field);
 
     exchange_for_ours(&field);
     for node in NODES {

@@ -42,7 +42,7 @@ pub async fn check(settings: &Settings, open: OpenUrl) -> anyhow::Result<Command
         free_bytes: space.map(|space| space.f_bavail.saturating_mul(space.f_frsize)),
         url: without_parameters(&settings.coordinator.url),
         last_url: noted_service(&*client.host).await,
-        has_built_in_store: settings.workdir.join("coordination/local").exists(),
+        has_built_in_store: settings.store_folder().exists(),
         changed_by_others: changed_by_others(&loaded),
         peers: &peers,
     };

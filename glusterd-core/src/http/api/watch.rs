@@ -5,7 +5,7 @@
 
 use super::model::{NodeInfoRow, ShownVolume, nodes};
 use crate::health::PoolHealth;
-use crate::http::access::Caller;
+use crate::http::access::{Caller, ShownToken};
 use crate::http::context::HttpContext;
 use crate::http::problem::Problems;
 use crate::store::{Freshness, VersionedView, View};
@@ -86,6 +86,7 @@ struct PoolWatcher {
     /// What was told last; `None`: nothing yet.
     told: Option<(Arc<View>, PoolHealth)>,
     place: WatchPlace,
+    token: ShownToken,
 }
 
 /// Changes as they happen, as server-sent events of type PoolChange
@@ -95,6 +96,7 @@ struct PoolWatcher {
 pub async fn watch(
     State(context): State<HttpContext>,
     Extension(caller): Extension<Caller>,
+    Extension(token): Extension<ShownToken>,
     headers: HeaderMap,
 ) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
     let place = WatchPlace::take(caller);
@@ -105,7 +107,7 @@ pub async fn watch(
         view.freshness == Freshness::Current && heard == Some(&*event_id(&view, &health));
     let told = is_known.then_some((view, health));
     let (views, judged) = (context.store.subscribe(), context.health.subscribe());
-    let watcher = PoolWatcher { context, views, judged, told, place };
+    let watcher = PoolWatcher { context, views, judged, told, place, token };
     let events = futures_util::stream::unfold(watcher, |mut watcher| async move {
         let change = watcher.next().await?;
         let id = watcher.told.as_ref().map(|(view, health)| event_id(view, health));
@@ -124,7 +126,7 @@ fn event_id(view: &View, health: &PoolHealth) -> String {
 }
 
 impl PoolWatcher {
-    /// `None`: the daemon stops, or somebody else needs the place.
+    /// `None`: the daemon stops, somebody else needs the place, or the token was taken back.
     async fn next(&mut self) -> Option<PoolChange> {
         loop {
             let view = self.views.borrow_and_update().view.clone();
@@ -134,7 +136,7 @@ impl PoolWatcher {
                 change(self.told.as_ref().map(|(old, told)| (&**old, told)), &view, &health);
             self.told = Some((view, health));
             if change.is_some() {
-                return change;
+                return if self.token.still_holds().await { change } else { None };
             }
             tokio::select! {
                 changed = self.views.changed() => changed.ok()?,

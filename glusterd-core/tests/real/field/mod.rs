@@ -217,6 +217,11 @@ impl Field {
         self.wires.cut_off(CENTER);
     }
 
+    /// On the way to the node, from now on or no longer.
+    pub fn drop_large_packets(&self, node: usize, is_on: bool) {
+        self.wires.drop_large_packets(node, is_on);
+    }
+
     /// Runs a program in Python on the router, which sees every packet; returns once it runs.
     pub fn record(&self, program: &str) -> Child {
         self.wires.record(program)

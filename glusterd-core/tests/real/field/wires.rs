@@ -122,6 +122,15 @@ impl Wires {
         assert_eq!(done.exit, 0, "{done:?}");
     }
 
+    /// Packets to the machine with more than 700 bytes are dropped without a word, or no longer.
+    pub fn drop_large_packets(&self, number: usize, is_on: bool) {
+        let done = self.router.sh(&match is_on {
+            true => format!("tc qdisc add dev w{number} root tbf rate 100mbit burst 700 limit 1m"),
+            false => format!("tc qdisc del dev w{number} root"),
+        });
+        assert_eq!(done.exit, 0, "{done:?}");
+    }
+
     pub fn record(&self, program: &str) -> Child {
         let running = self.router.spawn(&format!("python3 - <<'E'\n{program}\nE"));
         let there = "test -e /run/packets";

@@ -2,10 +2,8 @@
 
 use super::{SETTLE, must};
 use crate::field::{Backend, Field, Plan};
-use crate::sandbox::{Kind, Sandbox, is_release_11};
+use crate::sandbox::{Kind, STOCK, Sandbox, is_release_11};
 use crate::writer::Writer;
-
-const STOCK: &str = "/usr/sbin/glusterd --pid-file=/run/glusterd.pid";
 
 /// `/srv/tank` passes for a dataset. A snapshot is a copy that cannot be written, a clone a copy of that. `/run/zfs/datasets` has
 /// a line for each dataset: name, `canmount`, mount point.

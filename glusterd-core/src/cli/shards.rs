@@ -1,0 +1,39 @@
+//! Whether sharding may be switched off. Without it clients see the first shard of each file alone, and what they append there is lost
+//! when it is switched on again. Stock's daemon does not ask.
+
+use super::last_copy::set_of;
+use crate::model::{Brick, Refusal, Volume};
+use crate::ops::{FindShard, PlanContext};
+use crate::options::OptionChange;
+
+const SHARDING: &str = "features.shard";
+
+/// # Errors
+/// The change switches sharding off on a volume that has shards, or may have some.
+pub async fn check_shards(cx: &PlanContext<'_>, change: &OptionChange) -> Result<(), Refusal> {
+    for after in change.volumes.iter().filter(|volume| !volume.options.is_on(SHARDING)) {
+        let before = cx.view.volumes.get(&after.name);
+        if let Some(before) = before.filter(|volume| volume.options.is_on(SHARDING)) {
+            refuse_with_shards(cx, before).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn refuse_with_shards(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
+    let ask = |brick: &Brick| (brick.node, FindShard { path: brick.path.clone() });
+    let answers = cx.ask_each(volume.bricks.iter().map(ask).collect()).await;
+    let has_shards = |at: &usize| matches!(answers[*at].1, Ok(Some(_)));
+    let is_unknown = |at: &usize| set_of(volume, *at).all(|(at, _)| answers[at].1.is_err());
+    let all = || 0..volume.bricks.len();
+    let found = match (all().find(has_shards), all().find(is_unknown)) {
+        (Some(at), _) => format!("{} has shards", volume.bricks[at].spec()),
+        (None, Some(at)) => format!("{} cannot be asked for shards", volume.bricks[at].spec()),
+        (None, None) => return Ok(()),
+    };
+    Err(Refusal::staged(format!(
+        "{found}. Without {SHARDING} clients would read large files cut short, and lose what they append. Copy the files to a \
+         volume without shards. To switch it off all the same: gluster volume reset {} {SHARDING} force",
+        volume.name
+    )))
+}

@@ -1,0 +1,60 @@
+//! For whom a volfile is, as far as the volume's options and the asker's address tell.
+//!
+//! Pure. `specs` finds out who asks.
+
+use crate::model::{Brick, SHARED_STORAGE, Volume};
+use crate::options::admits;
+use crate::volgen::{self, VolfileTarget};
+use std::net::IpAddr;
+
+/// Who asks for a volfile.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum VolfileReader {
+    /// Root on this machine: bricks, daemons and mounts.
+    Root,
+    /// Another user of this machine.
+    User,
+    Remote(IpAddr),
+}
+
+pub(super) fn brick_of(target: &VolfileTarget) -> Option<(&Volume, &Brick)> {
+    let VolfileTarget::Volume { volume, spec: volgen::Spec::Brick(at), .. } = target else {
+        return None;
+    };
+    Some((volume, volume.bricks.get(*at)?))
+}
+
+/// The shared storage takes nobody without its login, and other daemons give that to no mount of this machine.
+pub(super) fn is_served_elsewhere(target: &VolfileTarget) -> bool {
+    use volgen::Spec::{Client, GfproxyClient};
+    matches!(target, VolfileTarget::Volume { volume, spec: Client { .. } | GfproxyClient, .. }
+        if volume.name.as_str() != SHARED_STORAGE)
+}
+
+pub(super) fn is_open_to_all(volume: &Volume) -> bool {
+    let options = &volume.options;
+    !options.contains("auth.reject") && options.value("auth.allow").is_none_or(|allow| allow == "*")
+}
+
+/// Whether the bricks let a client in by its address alone.
+pub(super) fn is_open_to(volume: &Volume, client: IpAddr) -> bool {
+    let [allow, reject] = ["auth.allow", "auth.reject"].map(|option| volume.options.value(option));
+    is_open_to_all(volume) || admits(allow, reject, client.to_canonical())
+}
+
+/// Whether the volfile is for processes of the pool alone. That of a proxy's clients has the volume's login, and the
+/// proxy looks at no address: it is for those too whom the bricks would let in.
+pub(super) fn is_internal(target: &VolfileTarget, reader: VolfileReader) -> bool {
+    match target {
+        VolfileTarget::Service(_) => true,
+        VolfileTarget::Volume { volume, spec, .. } => match spec {
+            volgen::Spec::Client { trusted, .. } => *trusted,
+            volgen::Spec::GfproxyClient => {
+                let is_refused =
+                    matches!(reader, VolfileReader::Remote(ip) if !is_open_to(volume, ip));
+                is_refused || volume.options.flag("config.gfproxyd") != Some(true)
+            }
+            _ => true,
+        },
+    }
+}

@@ -1,0 +1,73 @@
+//! Counts the signers in processes of bricks, and makes those bricks load their volfiles that `signers` names.
+
+use super::record::{BrickKey, Running};
+use super::service::has_bitrot;
+use super::signers::{BrickVersions, SignerRecord};
+use super::supervisor::Supervisor;
+use crate::host::{Host, Signal};
+use crate::model::{Brick, Volume};
+use crate::store::View;
+use std::collections::{BTreeSet, HashMap};
+use std::io;
+use tracing::{info, warn};
+
+const SIGNER_THREAD: &str = "glfs_brssign";
+
+/// What is put behind the volfile of a brick of this node: nothing, or an empty line, which makes it another text for the brick.
+pub async fn volfile_ending(host: &dyn Host, volume: &Volume, brick: &Brick) -> &'static [u8] {
+    let mark = host.dirs().brick_reload_mark(volume, brick);
+    if has_bitrot(volume) && host.read(&mark, 0).await.is_ok() { b"\n" } else { b"" }
+}
+
+impl Supervisor {
+    /// Looks at the processes of bricks with bitrot detection, and gives them their signers back. To be called every few seconds.
+    pub async fn restart_signers(&self, view: &View) {
+        let named = self.bricks_without_signer();
+        let mut records = HashMap::new();
+        for (process, bricks) in self.processes_with_bitrot(view) {
+            let Some(signers) = self.host.thread_count(process.pid, SIGNER_THREAD).await else {
+                continue;
+            };
+            let mut record = self.signers.lock().get(&process).cloned().unwrap_or_default();
+            for key in record.note(bricks, signers) {
+                let (volume, brick) = (key.volume.as_str(), key.path.as_str());
+                info!(volume, brick, "a brick loads its volfile again to get its signer back");
+                if let Err(error) = self.reload_brick(view, &key, &process).await {
+                    warn!(volume, brick, %error, "a brick was not told to load its volfile");
+                }
+            }
+            records.insert(process, record);
+        }
+        *self.signers.lock() = records;
+        if self.bricks_without_signer() != named {
+            self.processes_changed();
+        }
+    }
+
+    /// Bricks whose process has not got all of its signers back. With multiplexing some of them may have theirs.
+    pub fn bricks_without_signer(&self) -> BTreeSet<BrickKey> {
+        self.signers.lock().values().flat_map(SignerRecord::lasting_suspects).cloned().collect()
+    }
+
+    fn processes_with_bitrot(&self, view: &View) -> HashMap<Running, BrickVersions> {
+        let mut processes = HashMap::<Running, BrickVersions>::new();
+        for volume in view.volumes.values().filter(|it| it.is_started() && has_bitrot(it)) {
+            for (_, brick) in volume.local_bricks(view.me) {
+                let Some(process) = self.brick(&volume.name, &brick.path) else { continue };
+                let key = BrickKey::new(&volume.name, &brick.path);
+                processes.entry(process).or_default().insert(key, volume.version);
+            }
+        }
+        processes
+    }
+
+    async fn reload_brick(&self, view: &View, key: &BrickKey, process: &Running) -> io::Result<()> {
+        let Some((volume, brick)) = key.find(view) else { return Ok(()) };
+        let mark = self.host.dirs().brick_reload_mark(volume, brick);
+        match volfile_ending(&*self.host, volume, brick).await.is_empty() {
+            true => self.host.write(&mark, b"").await?,
+            false => self.host.unlink(&mark).await?,
+        }
+        self.host.signal(&process.reference(), Signal::Hup).await.map(drop)
+    }
+}

@@ -1,0 +1,101 @@
+//! With bitrot detection a brick has a thread that signs files, and one that lists the corrupted ones. Whenever the brick loads a changed
+//! volfile it ends both if they run, and starts them if they do not. So a brick that has lost them is made to load its volfile once more.
+//!
+//! Pure; `signer_work` acts. See docs/decisions/0139. Source: seen on 10.3 and 11.1.
+
+use super::record::BrickKey;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A process that lacks signers at so many looks in a row is named.
+const LOOKS_BEFORE_FINDING: u32 = 4;
+/// From then on it is tried at every so many looks: it may get its volfile from another node's daemon for now.
+const LOOKS_BETWEEN_RETRIES: u32 = 30;
+
+/// The bricks with bitrot detection of one process, each with the version of its volume.
+pub(super) type BrickVersions = BTreeMap<BrickKey, u32>;
+
+/// What the looks at one process have shown.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SignerRecord {
+    /// At the last look.
+    last: BrickVersions,
+    /// At two looks in a row at which no signer was missing, so that the bricks have had the time to load these versions.
+    confirmed: BrickVersions,
+    /// Looks in a row at which signers were missing, since the last change of a volume.
+    misses: u32,
+    /// The bricks that may be without a signer.
+    suspects: BTreeSet<BrickKey>,
+}
+
+impl SignerRecord {
+    /// Notes that the process has so many `signers`. Gives the bricks that are to load their volfiles: none if it is not known which
+    /// ones lack theirs, since a thread that runs would be cancelled in the middle of its work.
+    pub fn note(&mut self, bricks: BrickVersions, signers: usize) -> BTreeSet<BrickKey> {
+        let missing = bricks.len().saturating_sub(signers);
+        let is_unchanged = std::mem::replace(&mut self.last, bricks.clone()) == bricks;
+        let misses = std::mem::take(&mut self.misses);
+        if missing == 0 {
+            if is_unchanged && misses == 0 {
+                self.confirmed = bricks;
+            }
+            return BTreeSet::new();
+        }
+        let changed = bricks.iter().filter(|(key, now)| self.confirmed.get(key) != Some(now));
+        self.suspects = changed.map(|(key, _)| key.clone()).collect();
+        if self.suspects.len() < missing {
+            self.suspects = bricks.into_keys().collect();
+        }
+        self.misses = if is_unchanged { misses.saturating_add(1) } else { 1 };
+        let is_due =
+            self.misses < LOOKS_BEFORE_FINDING || self.misses.is_multiple_of(LOOKS_BETWEEN_RETRIES);
+        match is_due && self.suspects.len() == missing {
+            true => self.suspects.clone(),
+            false => BTreeSet::new(),
+        }
+    }
+
+    /// The bricks that may be without a signer, if the process has lacked some for long.
+    pub fn lasting_suspects(&self) -> impl Iterator<Item = &BrickKey> {
+        self.suspects.iter().filter(|_| self.misses >= LOOKS_BEFORE_FINDING)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::sample::name;
+    use super::*;
+
+    /// The process has a brick of `a` and one of `b`. Gives the volumes whose bricks are to load their volfiles.
+    fn look(record: &mut SignerRecord, versions: [u32; 2], signers: usize) -> String {
+        let keys = ["a", "b"].map(|volume| BrickKey::new(&name(volume), "/b"));
+        let reloaded = record.note(keys.into_iter().zip(versions).collect(), signers);
+        reloaded.iter().map(|key| key.volume.as_str()).collect()
+    }
+
+    #[test]
+    fn a_brick_is_reloaded_only_if_it_is_known_to_lack_its_signer() {
+        type Looks = &'static [([u32; 2], usize)];
+        let cases: [(&str, Looks, &str); 6] = [
+            ("all are missing at the start", &[([1, 1], 0)], "ab"),
+            ("one is missing at the start", &[([1, 1], 1)], ""),
+            ("one volume was changed", &[([1, 1], 2), ([1, 1], 2), ([1, 2], 1)], "b"),
+            ("its brick was slow", &[([1, 1], 2), ([1, 1], 2), ([1, 2], 2), ([1, 2], 1)], "b"),
+            ("both were changed", &[([1, 1], 2), ([1, 1], 2), ([2, 2], 1)], ""),
+            ("the pool was changed", &[([1, 1], 2), ([1, 1], 2), ([1, 1], 0)], "ab"),
+        ];
+        for (what, looks, expected) in cases {
+            let mut record = SignerRecord::default();
+            let last = looks.iter().map(|(versions, count)| look(&mut record, *versions, *count));
+            assert_eq!(last.collect::<Vec<_>>().pop().unwrap(), expected, "{what}");
+        }
+    }
+
+    #[test]
+    fn reloads_that_do_not_help_become_rare() {
+        let mut record = SignerRecord::default();
+        let tried = (1..=70).filter(|_| !look(&mut record, [1, 1], 0).is_empty());
+        assert_eq!(tried.collect::<Vec<_>>(), [1, 2, 3, 30, 60]);
+        let mut after_changes = (2..20).map(|version| look(&mut record, [version; 2], 0));
+        assert!(after_changes.all(|reloaded| reloaded == "ab"));
+    }
+}
