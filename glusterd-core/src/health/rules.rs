@@ -132,7 +132,7 @@ fn node_lagging(name: &str) -> Finding {
     );
     let remedy = format!(
         "'glusterd coordinator status' on {name} says how it reaches the coordination service. If small packets get through and large \
-         ones do not ('ping -M do -s SIZE {name}'), put the MTU of its link right. Stopping glusterd there ends the waiting, and no brick"
+         ones do not ('ping -M do -s SIZE {name}'), put the MTU of its link right. Until then stop glusterd there: commands no longer wait, and its bricks run on"
     );
     finding("node-lagging", Severity::Error, name, reason, remedy)
 }

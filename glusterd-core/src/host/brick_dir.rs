@@ -16,7 +16,8 @@ use serde::{Deserialize, Serialize};
 use std::io;
 use uuid::Uuid;
 
-const VOLUME_ID: &str = "trusted.glusterfs.volume-id";
+/// The attribute of a brick's root that has the id of its volume.
+pub const VOLUME_ID: &str = "trusted.glusterfs.volume-id";
 const GFID: &str = "trusted.gfid";
 const TEST: &str = "trusted.glusterfs.test";
 

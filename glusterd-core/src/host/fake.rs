@@ -130,8 +130,8 @@ impl Host for FakeHost {
         Ok(self.state.lock().faults.usage.get(path).copied().unwrap_or(ROOMY))
     }
 
-    async fn file_of_volume(&self, brick: &str) -> io::Result<Option<String>> {
-        self.fs.device(brick).map(|_| None)
+    async fn file_of_volume(&self, at: &str, _: Option<&str>) -> io::Result<Option<String>> {
+        self.fs.device(at).map(|_| None)
     }
 
     async fn unhealed_file(&self, path: &str, _: &[String]) -> io::Result<Option<Uuid>> {

@@ -34,7 +34,7 @@ pub enum FormerContents {
 
 /// The contents of `brick`, and the name of a file or folder that a volume has made there unless an administrator vouches for them.
 pub(super) fn former_contents(brick: &str) -> io::Result<(FormerContents, Option<String>)> {
-    Ok(match file_of_volume(brick)? {
+    Ok(match file_of_volume(brick, None)? {
         None if has_links(brick) && !is_vouched_for(brick) => (FormerContents::Links, None),
         None => (FormerContents::Nothing, None),
         Some(_) if is_vouched_for(brick) => (FormerContents::Data, None),
@@ -74,11 +74,9 @@ fn may_have_data(brick: &str) -> bool {
     false
 }
 
-/// The name of a file or folder in `brick` that a volume has made.
-pub(super) fn file_of_volume(brick: &str) -> io::Result<Option<String>> {
-    // The folder of shards keeps a list of deleted files, also when it is empty.
-    let is_list = |name: &OsStr| name == ".remove_me" && brick.ends_with("/.shard");
-    first_of_volume(brick, |name| !is_of_glusterfs(name) && !is_list(name))
+/// The name of a file or folder in `folder` that a volume has made, other than `but`.
+pub(super) fn file_of_volume(folder: &str, but: Option<&str>) -> io::Result<Option<String>> {
+    first_of_volume(folder, |name| !is_of_glusterfs(name) && but.is_none_or(|but| name != but))
 }
 
 /// Whether `brick` has nothing of a volume that `rm -r *` would remove. That leaves `.shard`, for one.
@@ -182,7 +180,7 @@ mod tests {
                 let flags = rustix::fs::XattrFlags::empty();
                 rustix::fs::lsetxattr(&path, "trusted.gfid", &[1; 16], flags).unwrap();
             }
-            file_of_volume(brick.path().to_str().unwrap()).unwrap()
+            file_of_volume(brick.path().to_str().unwrap(), None).unwrap()
         };
         let own =
             |count| (0..count).map(|n| format!(".glusterfs-anonymous-inode-{n}").into_bytes());

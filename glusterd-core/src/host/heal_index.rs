@@ -43,7 +43,7 @@ pub(super) fn path_of(brick: &str, gfid: Uuid) -> String {
 pub(super) fn unhealed_file(brick: &str, ids: &[String]) -> io::Result<Option<Uuid>> {
     let is_unhealed = |gfid: &Uuid| {
         // A new copy is marked as lacking everything, also if there is nothing.
-        let is_empty = *gfid == ROOT && matches!(file_of_volume(brick), Ok(None));
+        let is_empty = *gfid == ROOT && matches!(file_of_volume(brick, None), Ok(None));
         !is_empty && ids.iter().all(|id| has_missed(&path_of(brick, *gfid), id))
     };
     let mut index = indexed(brick)?;
@@ -68,7 +68,7 @@ pub(super) fn fragment_versions(
 ) -> io::Result<FragmentVersions> {
     let gfids = match gfids {
         Some(gfids) => gfids,
-        None if file_of_volume(brick)?.is_none() => Vec::new(),
+        None if file_of_volume(brick, None)?.is_none() => Vec::new(),
         // A brick that was replaced a moment ago lacks everything, and no index says so yet.
         None => indexed(brick)?.take(FRAGMENTS_MAX).chain([ROOT]).collect(),
     };

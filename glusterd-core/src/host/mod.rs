@@ -33,7 +33,7 @@ mod usage;
 
 pub use address::Contact;
 pub use brick_dir::{
-    BrickPlace, BrickReady, MarkBrick, PrepareBrick, StartBrick, VolumeIdCheck, reason,
+    BrickPlace, BrickReady, MarkBrick, PrepareBrick, StartBrick, VOLUME_ID, VolumeIdCheck, reason,
 };
 pub use client_mounts::ClientMount;
 pub use dirs::{Dirs, LOG_DEFAULT, RUN_DEFAULT, STORE_FOLDER, WORK_DEFAULT};
@@ -114,8 +114,8 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// `to_heal_max`.
     async fn brick_usage(&self, path: &str, to_heal_max: usize) -> io::Result<BrickUsage>;
 
-    /// The name of a file or folder at the top of a brick that a volume has made.
-    async fn file_of_volume(&self, brick: &str) -> io::Result<Option<String>>;
+    /// The name of a file or folder that a volume has made in `folder` of a brick, other than `but`.
+    async fn file_of_volume(&self, folder: &str, but: Option<&str>) -> io::Result<Option<String>>;
 
     /// The gfid of a file or folder of a brick of which all the bricks with these ids lack something. An error also if too many
     /// files wait to be healed to look at all of them.

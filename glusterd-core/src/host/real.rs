@@ -109,9 +109,9 @@ impl Host for RealHost {
         blocking(move || super::usage::brick_usage(&path, to_heal_max)).await
     }
 
-    async fn file_of_volume(&self, brick: &str) -> io::Result<Option<String>> {
-        let brick = brick.to_owned();
-        blocking(move || super::former_files::file_of_volume(&brick)).await
+    async fn file_of_volume(&self, folder: &str, but: Option<&str>) -> io::Result<Option<String>> {
+        let (folder, but) = (folder.to_owned(), but.map(str::to_owned));
+        blocking(move || super::former_files::file_of_volume(&folder, but.as_deref())).await
     }
 
     async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>> {

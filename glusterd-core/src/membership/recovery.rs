@@ -3,7 +3,7 @@
 //! Asked in this order, and believed where the answer is one uuid: the note beside the pool's, the
 //! command lines of bricks that run, the records of bricks whose directories are on this machine.
 
-use crate::host::Host;
+use crate::host::{Host, VOLUME_ID};
 use crate::model::NodeId;
 use std::collections::BTreeSet;
 
@@ -11,7 +11,6 @@ use std::collections::BTreeSet;
 const BYTES_MAX: u64 = 1 << 20;
 /// How a brick is told the uuid of its node.
 const TOLD: &str = "*-posix.glusterd-uuid=";
-const VOLUME_ID: &str = "trusted.glusterfs.volume-id";
 
 /// Whether the files name volumes or peers: then others know this node. What is below `coordination` does not count: guides
 /// for starting over, and for copies of a machine, delete stock's files alone.

@@ -1,4 +1,4 @@
-//! What this node tells an administrator's command on another member: its clock, its disk, how far it has read.
+//! What this node tells another member, for an administrator's command or the pool's upkeep: its clock, its disk, how far it has read.
 
 use super::node::LocalNode;
 use super::request::NodeRequest;

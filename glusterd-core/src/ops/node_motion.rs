@@ -170,15 +170,22 @@ impl LocalNode {
     }
 
     pub(super) async fn find_any_file(&self, brick: &str) -> Result<Option<String>, Refusal> {
-        let found = self.host.file_of_volume(brick).await;
+        let found = self.host.file_of_volume(brick, None).await;
         found.map_err(|error| Refusal::staged(crate::host::reason(&error)))
     }
 
+    /// # Errors
+    /// The brick cannot be read, or its disk is not mounted.
     pub(super) async fn find_shard(&self, brick: &str) -> Result<Option<String>, Refusal> {
-        match self.host.file_of_volume(&format!("{brick}/.shard")).await {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-            found => found.map_err(|error| Refusal::staged(crate::host::reason(&error))),
-        }
+        // It lists deleted files, and stays when the last shard has gone.
+        let list = Some(".remove_me");
+        let found = match self.host.file_of_volume(&format!("{brick}/.shard"), list).await {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+                self.host.xattr(brick, crate::host::VOLUME_ID).await.map(|_| None)
+            }
+            found => found,
+        };
+        found.map_err(|error| Refusal::staged(crate::host::reason(&error)))
     }
 
     pub(super) async fn fragment_versions(

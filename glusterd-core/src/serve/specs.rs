@@ -1,7 +1,7 @@
 //! What the handshake program answers from: the cluster view and the mirrored volfiles.
 //!
 //! Which file an id means is decided by `volgen`; the text is read from the mirror, so that what a
-//! brick is given is what hooks and tools see on disk, with or without a coordinator.
+//! brick is given is what hooks and tools see on disk, but for [`volfile_ending`], with or without a coordinator.
 //!
 //! Anybody gets a volume's volfile for clients, as from stock. Those of bricks and daemons hold the login
 //! that no volume refuses, so they are for root on this machine. Other members get none: their users have
@@ -21,7 +21,9 @@ use super::volfile_rules::{
 use crate::host::Host;
 use crate::membership::AddressOwner;
 use crate::mirror::Mirror;
-use crate::model::{NodeId, OP_VERSION_10, Release, Volume, VolumeSnapshot, daemon_port};
+use crate::model::{
+    NodeId, OP_VERSION_10, Release, SHARED_STORAGE, Volume, VolumeSnapshot, daemon_port,
+};
 use crate::options::{admits_to_directory, directory_host_names};
 use crate::rpc::Dict;
 use crate::store::View;
@@ -88,10 +90,11 @@ pub struct MirrorSpecs {
 
 impl MirrorSpecs {
     /// Whether the volfile is of a brick of this node whose host name leads to the address. A brick calls its daemon by that name, and
-    /// comes from that address if a router translates it.
+    /// comes from that address if a router translates it. So may others, and the login of the shared storage would make them root.
     async fn is_own_brick_at(&self, target: &VolfileTarget, ip: IpAddr) -> bool {
         let me = (self.view)().me;
-        match brick_of(target).filter(|(_, brick)| brick.node == me) {
+        let own = brick_of(target).filter(|(_, brick)| brick.node == me);
+        match own.filter(|(volume, _)| volume.name.as_str() != SHARED_STORAGE) {
             Some((_, brick)) => self.is_of_pool(ip).await && self.leads_to(&brick.host, ip).await,
             None => false,
         }
@@ -161,7 +164,7 @@ impl MirrorSpecs {
             VolfileReader::Remote(ip) => self.is_own_brick_at(&target, ip).await,
         };
         if !is_for_reader {
-            info!(id, ?reader, "a volfile of the pool's own processes is not for others");
+            info!(id, ?reader, "a volfile of this node's own processes is not for others");
             return None;
         }
         let VolfileTarget::Volume { volume, spec, .. } = &target else { return Some(target) };

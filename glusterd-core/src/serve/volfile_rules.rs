@@ -42,7 +42,7 @@ pub(super) fn is_open_to(volume: &Volume, client: IpAddr) -> bool {
     is_open_to_all(volume) || admits(allow, reject, client.to_canonical())
 }
 
-/// Whether the volfile is for processes of the pool alone. That of a proxy's clients has the volume's login, and the
+/// Whether the volfile is for root on this node alone. That of a proxy's clients has the volume's login, and the
 /// proxy looks at no address: it is for those too whom the bricks would let in.
 pub(super) fn is_internal(target: &VolfileTarget, reader: VolfileReader) -> bool {
     match target {

@@ -2,9 +2,9 @@
 //!
 //! What is wanted comes from the view alone; what is, from records of what this daemon started or
 //! found. Pure functions compare (`brick`, `service`, `shd`), drivers act (`brick_work`,
-//! `service_work`). Nothing is respawned because it died: a change of the volume, a forced start or a
-//! new daemon brings it back, as in stock. Monitors of geo-replication are (`replication`), and so are
-//! services for which writes wait; bricks that have not come up yet are tried again (`brick_retry`).
+//! `service_work`). A process that has died stays down until a change of the volume, a forced start or a
+//! new daemon, as in stock. The exceptions are monitors of geo-replication (`replication`), services for which
+//! writes wait, and bricks that have not come up yet (`brick_retry`).
 //!
 //! Facts: xlators/mgmt/glusterd/src/glusterd-utils.c:2077-2712, :6267-7070, glusterd-svc-mgmt.c,
 //! glusterd-shd-svc.c, glusterd-svc-helper.c (v10.3).

@@ -6,14 +6,12 @@
 use super::brick_work::lost_disk;
 use super::record::BrickKey;
 use super::supervisor::Supervisor;
-use crate::host::{Dirs, driver_of};
+use crate::host::{Dirs, VOLUME_ID, driver_of};
 use crate::model::{Brick, BrickMount, NodeId, UnownedBricks, Volume, VolumeName};
 use crate::store::View;
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-
-const VOLUME_ID: &str = "trusted.glusterfs.volume-id";
 
 fn is_mounted(volume: &Volume) -> bool {
     volume.snapshot.is_none() || volume.is_started()

@@ -4,8 +4,8 @@ use super::launch::LaunchContext;
 use super::notices::HEALER;
 use super::record::{Running, State};
 use super::service::{
-    SERVICES, ServiceInstance, ServiceKey, ServiceKind, ServiceMove, ServiceRecord, ServiceScope,
-    Stamp, decide, topology, wanted,
+    SERVICES, SNAPD, ServiceInstance, ServiceKey, ServiceKind, ServiceMove, ServiceRecord,
+    ServiceScope, Stamp, decide, topology, wanted,
 };
 use super::serving::Failure;
 use super::supervisor::Supervisor;
@@ -185,7 +185,13 @@ impl Supervisor {
     /// A live process of this service that a former daemon left.
     async fn running_service(&self, view: &View, service: ServiceInstance<'_>) -> Option<Running> {
         let dirs = self.host.dirs();
-        self.running_of(&service.pid_file(dirs), service.socket(dirs, view.me)).await
+        let pid_file = service.pid_file(dirs);
+        if let Some(running) = self.running_of(&pid_file, service.socket(dirs, view.me)).await {
+            return Some(running);
+        }
+        // Stock's daemon gives every service of a volume the socket of the snapshot daemon.
+        let of_stock = ServiceInstance { kind: &SNAPD, volume: Some(service.volume?) };
+        self.running_of(&pid_file, of_stock.socket(dirs, view.me)).await
     }
 
     async fn stop_service(

@@ -2,14 +2,17 @@
 
 use super::record::{BrickKey, Running};
 use super::service::has_bitrot;
-use super::signers::{BrickVersions, SignerRecord};
+use super::service_work::VOLFILE_BYTES_MAX;
+use super::signers::{BrickVolfiles, SignerRecord};
 use super::supervisor::Supervisor;
 use crate::host::{Host, Signal};
 use crate::model::{Brick, Volume};
 use crate::store::View;
+use crate::volgen::{Spec, file_name};
 use std::collections::{BTreeSet, HashMap};
 use std::io;
 use tracing::{info, warn};
+use xxhash_rust::xxh64::xxh64;
 
 const SIGNER_THREAD: &str = "glfs_brssign";
 
@@ -24,7 +27,7 @@ impl Supervisor {
     pub async fn restart_signers(&self, view: &View) {
         let named = self.bricks_without_signer();
         let mut records = HashMap::new();
-        for (process, bricks) in self.processes_with_bitrot(view) {
+        for (process, bricks) in self.processes_with_bitrot(view).await {
             let Some(signers) = self.host.thread_count(process.pid, SIGNER_THREAD).await else {
                 continue;
             };
@@ -49,13 +52,16 @@ impl Supervisor {
         self.signers.lock().values().flat_map(SignerRecord::lasting_suspects).cloned().collect()
     }
 
-    fn processes_with_bitrot(&self, view: &View) -> HashMap<Running, BrickVersions> {
-        let mut processes = HashMap::<Running, BrickVersions>::new();
+    async fn processes_with_bitrot(&self, view: &View) -> HashMap<Running, BrickVolfiles> {
+        let mut processes = HashMap::<Running, BrickVolfiles>::new();
         for volume in view.volumes.values().filter(|it| it.is_started() && has_bitrot(it)) {
-            for (_, brick) in volume.local_bricks(view.me) {
+            for (at, brick) in volume.local_bricks(view.me) {
                 let Some(process) = self.brick(&volume.name, &brick.path) else { continue };
                 let key = BrickKey::new(&volume.name, &brick.path);
-                processes.entry(process).or_default().insert(key, volume.version);
+                let folder = self.host.dirs().volume_files(volume);
+                let path = format!("{folder}/{}", file_name(volume, Spec::Brick(at)));
+                let text = self.host.read(&path, VOLFILE_BYTES_MAX).await.unwrap_or_default();
+                processes.entry(process).or_default().insert(key, xxh64(&text, 0));
             }
         }
         processes

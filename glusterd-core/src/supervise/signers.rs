@@ -8,20 +8,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A process that lacks signers at so many looks in a row is named.
 const LOOKS_BEFORE_FINDING: u32 = 4;
-/// From then on it is tried at every so many looks: it may get its volfile from another node's daemon for now.
+/// From then on it is tried at every so many looks: it may have been frozen, or without its connection to the daemon.
 const LOOKS_BETWEEN_RETRIES: u32 = 30;
 
-/// The bricks with bitrot detection of one process, each with the version of its volume.
-pub(super) type BrickVersions = BTreeMap<BrickKey, u32>;
+/// The bricks with bitrot detection of one process, each with a hash of its volfile.
+pub(super) type BrickVolfiles = BTreeMap<BrickKey, u64>;
 
 /// What the looks at one process have shown.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SignerRecord {
     /// At the last look.
-    last: BrickVersions,
-    /// At two looks in a row at which no signer was missing, so that the bricks have had the time to load these versions.
-    confirmed: BrickVersions,
-    /// Looks in a row at which signers were missing, since the last change of a volume.
+    last: BrickVolfiles,
+    /// At two looks in a row at which no signer was missing, so that the bricks have had the time to load these volfiles.
+    confirmed: BrickVolfiles,
+    /// Looks in a row at which signers were missing, since the last change of a volfile.
     misses: u32,
     /// The bricks that may be without a signer.
     suspects: BTreeSet<BrickKey>,
@@ -30,7 +30,7 @@ pub(super) struct SignerRecord {
 impl SignerRecord {
     /// Notes that the process has so many `signers`. Gives the bricks that are to load their volfiles: none if it is not known which
     /// ones lack theirs, since a thread that runs would be cancelled in the middle of its work.
-    pub fn note(&mut self, bricks: BrickVersions, signers: usize) -> BTreeSet<BrickKey> {
+    pub fn note(&mut self, bricks: BrickVolfiles, signers: usize) -> BTreeSet<BrickKey> {
         let missing = bricks.len().saturating_sub(signers);
         let is_unchanged = std::mem::replace(&mut self.last, bricks.clone()) == bricks;
         let misses = std::mem::take(&mut self.misses);
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     /// The process has a brick of `a` and one of `b`. Gives the volumes whose bricks are to load their volfiles.
-    fn look(record: &mut SignerRecord, versions: [u32; 2], signers: usize) -> String {
+    fn look(record: &mut SignerRecord, versions: [u64; 2], signers: usize) -> String {
         let keys = ["a", "b"].map(|volume| BrickKey::new(&name(volume), "/b"));
         let reloaded = record.note(keys.into_iter().zip(versions).collect(), signers);
         reloaded.iter().map(|key| key.volume.as_str()).collect()
@@ -74,14 +74,14 @@ mod tests {
 
     #[test]
     fn a_brick_is_reloaded_only_if_it_is_known_to_lack_its_signer() {
-        type Looks = &'static [([u32; 2], usize)];
+        type Looks = &'static [([u64; 2], usize)];
         let cases: [(&str, Looks, &str); 6] = [
             ("all are missing at the start", &[([1, 1], 0)], "ab"),
             ("one is missing at the start", &[([1, 1], 1)], ""),
-            ("one volume was changed", &[([1, 1], 2), ([1, 1], 2), ([1, 2], 1)], "b"),
+            ("one volfile was changed", &[([1, 1], 2), ([1, 1], 2), ([1, 2], 1)], "b"),
             ("its brick was slow", &[([1, 1], 2), ([1, 1], 2), ([1, 2], 2), ([1, 2], 1)], "b"),
             ("both were changed", &[([1, 1], 2), ([1, 1], 2), ([2, 2], 1)], ""),
-            ("the pool was changed", &[([1, 1], 2), ([1, 1], 2), ([1, 1], 0)], "ab"),
+            ("none was changed", &[([1, 1], 2), ([1, 1], 2), ([1, 1], 0)], "ab"),
         ];
         for (what, looks, expected) in cases {
             let mut record = SignerRecord::default();

@@ -6,11 +6,9 @@
 use super::brick::adopted;
 use super::record::BrickKey;
 use super::supervisor::Supervisor;
-use crate::host::{Dirs, Process};
+use crate::host::{Dirs, Process, VOLUME_ID};
 use crate::model::{Brick, Volume, VolumeId};
 use crate::store::View;
-
-const VOLUME_ID: &str = "trusted.glusterfs.volume-id";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum StrayFate {

@@ -98,7 +98,7 @@ impl Supervisor {
         };
         let (name, spec, path) = (&volume.name, brick.spec(), &brick.path);
         // 'rm -r *' leaves every file below .glusterfs, where healing finds it and takes it for up to date.
-        let keep = match self.host.file_of_volume(path).await {
+        let keep = match self.host.file_of_volume(path, None).await {
             Ok(None) => "The files are still in its folder .glusterfs".to_owned(),
             _ => format!("If the files are meant to be here: rm {}", brick_id_file(brick)),
         };

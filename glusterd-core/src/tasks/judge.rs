@@ -49,14 +49,14 @@ pub async fn judge(
     observed: &LeaderObservations,
     own_store: Option<&dyn OwnStore>,
 ) -> coord_api::Result<()> {
-    let pool = store.pool();
     let coordinator = store.coordinator();
-    let key = Key::new(&HEALTH, &pool.0.to_string())?;
+    let key = Key::new(&HEALTH, &store.pool().0.to_string())?;
     let (reports, mut last) = (open_reports(store).await?, last_written(store, &key).await?);
     let (mut changes, mut views) = (reports.follow(), store.subscribe());
     let (mut late, mut silent) = (observed.late.subscribe(), observed.silent_servers.subscribe());
     let mut contradicting = observed.split_brain.found();
-    let (mut moved, mut lagging) = (observed.misplaced.subscribe(), observed.lagging.subscribe());
+    let mut misplaced = observed.misplaced.subscribe();
+    let mut lagging = observed.lagging.subscribe();
     loop {
         let view = views.borrow_and_update().view.clone();
         let (now, mut pause) = (host.unix_time_s(), PAUSE);
@@ -68,7 +68,7 @@ pub async fn judge(
                 (late.borrow_and_update().clone(), contradicting.borrow_and_update().clone());
             let without_key = without_key(own_store, &view).await?;
             let silent = silent.borrow_and_update().clone();
-            let misplaced = moved.borrow_and_update().clone();
+            let misplaced = misplaced.borrow_and_update().clone();
             let lagging = lagging.borrow_and_update().clone();
             let facts = PoolFacts {
                 view: &view,
@@ -105,7 +105,7 @@ pub async fn judge(
             _ = late.changed() => {}
             _ = silent.changed() => {}
             _ = contradicting.changed() => {}
-            _ = moved.changed() => {}
+            _ = misplaced.changed() => {}
             _ = lagging.changed() => {}
             () = sleep(INTERVAL) => {}
         }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
+/// Between two looks at the processes.
 const LOOK: Duration = Duration::from_secs(2);
 /// After a start of a service: it may die again at once.
 const RESTART_PAUSE: Duration = Duration::from_secs(10);

@@ -183,8 +183,8 @@ macro_rules! through {
                 self.host.mark_brick(mark).await
             }
 
-            async fn file_of_volume(&self, brick: &str) -> io::Result<Option<String>> {
-                self.host.file_of_volume(brick).await
+            async fn file_of_volume(&self, at: &str, but: Option<&str>) -> io::Result<Option<String>> {
+                self.host.file_of_volume(at, but).await
             }
 
             async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>> {

@@ -385,9 +385,15 @@ fn sharding_stays_on_while_files_have_shards() {
     field.until("the shards are gone", SETTLE, |field| field.gluster(1, off).exit == 0);
 
     field.must(1, "volume set v features.shard on");
+    let is_unknown = || {
+        let refused = field.gluster(1, off);
+        assert!(refused.err.contains("node3:/srv/b/v cannot be asked for shards."), "{refused:?}");
+    };
+    field.must(1, "volume stop v");
+    assert_eq!(field.node(3).sh("mv /srv/b/v /srv/b/unmounted && mkdir /srv/b/v").exit, 0);
+    is_unknown();
     field.node(3).end("TERM");
-    let refused = field.gluster(1, off);
-    assert!(refused.err.contains("node3:/srv/b/v cannot be asked for shards."), "{refused:?}");
+    is_unknown();
     field.must(1, "volume reset v features.shard force");
 }
 

@@ -387,6 +387,25 @@ fn stock_serves_a_backup(before_backup: fn(&Field), under_stock: fn(&Field)) {
     assert_eq!(field.client.sh("ls /mnt/m/d | wc -l").out, "40\n");
 }
 
+/// Stock's daemon gives it another socket than this one does.
+#[test]
+fn a_proxy_of_stock_is_adopted() {
+    let sandbox = Sandbox::new(Kind::Ours);
+    assert_eq!(sandbox.sh(STOCK).exit, 0);
+    sandbox.must("volume create v node1:/srv/b/v force");
+    sandbox.must("volume set v config.gfproxyd on");
+    sandbox.must("volume start v");
+    let proxy = || sandbox.sh("pgrep -f 'volfile-id gfproxyd/[v]'").out;
+    sandbox.until("it runs", SETTLE, |_| proxy().lines().count() == 1);
+    let before = proxy();
+    sandbox.end("TERM");
+    sandbox.start();
+    sandbox.must("volume set v user.mark 1");
+    assert_eq!(proxy(), before);
+    sandbox.must("volume stop v");
+    sandbox.until("it has ended", SETTLE, |_| proxy().is_empty());
+}
+
 /// No other daemon has run, so nothing is to be asked, though only the backup has the volume started.
 #[test]
 fn a_backup_that_no_daemon_has_changed_is_written_anew() {
