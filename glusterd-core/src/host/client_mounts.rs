@@ -34,7 +34,8 @@ pub(super) fn client_mounts() -> Vec<ClientMount> {
         std::fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name == "glusterfs\n")
             && network(&pid.to_string()) == network("self")
     };
-    let mounts: Vec<_> = pids.filter(is_client).filter_map(|pid| mount_of(&look(pid)?)).collect();
+    let mounts: Vec<_> =
+        pids.filter(is_client).filter_map(|pid| mount_of(&look(pid).ok()??)).collect();
     let Some(Ok(sockets)) = (!mounts.is_empty()).then(tcp_sockets) else { return Vec::new() };
     let connected = |(mount, port): (ClientMount, u16)| {
         let files = open_files(mount.pid);

@@ -9,7 +9,7 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::process::Stdio;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncReadExt, Interest};
 
@@ -20,6 +20,9 @@ const PID_FILE_MAX: u64 = 64;
 const STATUS_MAX: u64 = 4096;
 /// Of a program's mode: it runs as its owner, whoever starts it.
 const SETUID: u32 = 0o4000;
+/// A look at a pid file waits so long for a descriptor, or for memory.
+const SHORTAGE_MAX: Duration = Duration::from_secs(5);
+const SHORTAGE_PAUSE: Duration = Duration::from_millis(100);
 
 /// A program and its arguments. Run in `/` with our environment, the directories of this daemon,
 /// and nothing on its standard descriptors.
@@ -128,12 +131,15 @@ impl Signal {
 }
 
 /// The process with this number if it is alive, a GlusterFS program and none of another user's.
-pub(super) fn look(pid: i32) -> Option<Process> {
+///
+/// # Errors
+/// Descriptors or memory have run out, so it is not known.
+pub(super) fn look(pid: i32) -> io::Result<Option<Process>> {
     // First, since a user can make the read of his process's arguments wait for ever.
-    if !is_of_own_user(pid) {
-        return None;
+    if !is_of_own_user(pid)? {
+        return Ok(None);
     }
-    let bytes = read_start(&format!("/proc/{pid}/cmdline"), CMDLINE_MAX).ok()?;
+    let bytes = read_start(&format!("/proc/{pid}/cmdline"), CMDLINE_MAX)?;
     let args: Vec<String> = bytes
         .split(|byte| *byte == 0)
         .map(|arg| String::from_utf8_lossy(arg).into_owned())
@@ -144,19 +150,19 @@ pub(super) fn look(pid: i32) -> Option<Process> {
         ["glusterfsd", "glusterfs", "glusterfs-fuse", "gsyncd.py"].contains(&name)
     });
     // A zombie has no command line.
-    ours.then_some(Process { pid, args })
+    Ok(ours.then_some(Process { pid, args }))
 }
 
 /// Whether this daemon's user started the process. Some programs that run as root for others ('sudo' while it waits for
 /// a password) have root's as their real user id too.
-fn is_of_own_user(pid: i32) -> bool {
+fn is_of_own_user(pid: i32) -> io::Result<bool> {
     use std::os::unix::fs::MetadataExt;
-    let status = read_start(&format!("/proc/{pid}/status"), STATUS_MAX).unwrap_or_default();
+    let status = read_start(&format!("/proc/{pid}/status"), STATUS_MAX)?;
     let status = String::from_utf8_lossy(&status);
     let real = status.lines().find_map(|line| line.strip_prefix("Uid:")?.split_whitespace().next());
-    real.and_then(|uid| uid.parse().ok()) == Some(nix::unistd::getuid().as_raw())
+    Ok(real.and_then(|uid| uid.parse().ok()) == Some(nix::unistd::getuid().as_raw())
         && !std::fs::metadata(format!("/proc/{pid}/exe"))
-            .is_ok_and(|program| program.mode() & SETUID != 0)
+            .is_ok_and(|program| program.mode() & SETUID != 0))
 }
 
 pub(super) fn holds_open(pid: i32, path: &str) -> bool {
@@ -167,29 +173,52 @@ pub(super) fn holds_open(pid: i32, path: &str) -> bool {
         .any(|target| target.as_os_str() == path)
 }
 
+/// Waits for a while if descriptors or memory have run out: a process that is not found would be started a second time.
 pub(super) fn look_by_pid_file(pid_file: &str) -> Option<Process> {
-    let text = read_start(pid_file, PID_FILE_MAX).ok()?;
-    let text = std::str::from_utf8(&text).ok()?;
-    let pid: i32 = text.split_ascii_whitespace().next()?.parse().ok()?;
-    (pid > 1).then(|| look(pid)).flatten()
+    let find = || {
+        let text = read_start(pid_file, PID_FILE_MAX)?;
+        let word = str::from_utf8(&text).ok().and_then(|it| it.split_ascii_whitespace().next());
+        word.and_then(|it| it.parse().ok()).filter(|pid| *pid > 1).map_or(Ok(None), look)
+    };
+    let begun = Instant::now();
+    loop {
+        match find() {
+            Ok(found) => return found,
+            Err(_) if begun.elapsed() < SHORTAGE_MAX => std::thread::sleep(SHORTAGE_PAUSE),
+            Err(err) => {
+                tracing::error!(pid_file, %err, "it is not known whether a process runs");
+                return None;
+            }
+        }
+    }
 }
 
+/// Empty if the file cannot be read for a reason of its own.
+///
+/// # Errors
+/// Descriptors or memory have run out.
 fn read_start(path: &str, bytes_max: u64) -> io::Result<Vec<u8>> {
+    use nix::libc::{EMFILE, ENFILE, ENOMEM};
     use std::io::Read;
     let mut bytes = Vec::new();
-    std::fs::File::open(path)?.take(bytes_max).read_to_end(&mut bytes)?;
-    Ok(bytes)
+    match std::fs::File::open(path).and_then(|it| it.take(bytes_max).read_to_end(&mut bytes)) {
+        Ok(_) => Ok(bytes),
+        Err(err) if matches!(err.raw_os_error(), Some(EMFILE | ENFILE | ENOMEM)) => Err(err),
+        Err(_) => Ok(Vec::new()),
+    }
+}
+
+/// Whether the number is still that of `target`.
+fn is_alive(target: &ProcessRef) -> io::Result<bool> {
+    Ok(look(target.pid)?.is_some_and(|process| process.has(&target.marker)))
 }
 
 /// A descriptor of `target`, or `None` when it has ended.
 fn open(target: &ProcessRef) -> io::Result<Option<OwnedFd>> {
     let Some(pid) = Pid::from_raw(target.pid) else { return Ok(None) };
     match pidfd_open(pid, PidfdFlags::empty()) {
-        Ok(fd) => {
-            // Opened first: from here on the number cannot change hands unseen.
-            let same = look(target.pid).is_some_and(|process| process.has(&target.marker));
-            Ok(same.then_some(fd))
-        }
+        // Opened first: from here on the number cannot change hands unseen.
+        Ok(fd) => Ok(is_alive(target)?.then_some(fd)),
         Err(rustix::io::Errno::SRCH) => Ok(None),
         Err(err) => Err(err.into()),
     }
@@ -231,7 +260,7 @@ fn registered(fd: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
 /// Without a descriptor (none left, an old kernel) looking every second is what remains.
 async fn poll_exit(target: &ProcessRef, err: &io::Error) -> bool {
     tracing::warn!(pid = target.pid, %err, "no descriptor for a process, polling it");
-    while look(target.pid).is_some_and(|process| process.has(&target.marker)) {
+    while is_alive(target).unwrap_or(true) {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     true
@@ -356,7 +385,7 @@ mod tests {
         let pid = child.id().cast_signed();
         // Until exec the child still carries our own command line.
         let marker = "/run/x.pid".to_owned();
-        while !look(pid).is_some_and(|process| process.has(&marker)) {
+        while !look(pid).unwrap().is_some_and(|process| process.has(&marker)) {
             std::thread::sleep(Duration::from_millis(5));
         }
         (child, ProcessRef { pid, marker })
@@ -378,8 +407,38 @@ mod tests {
         assert!(signal(&target, Signal::Kill).unwrap());
         assert!(exited(&target, Some(Duration::from_secs(20))).await);
         // Not reaped: a zombie is no process any more.
-        assert!(look(target.pid).is_none());
+        assert!(look(target.pid).unwrap().is_none());
         child.wait().unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_process_has_not_ended_because_descriptors_have_run_out() {
+        // Other tests need theirs, so this one runs again in a process of its own.
+        const ALONE: &str = "HAS_FEW_DESCRIPTORS";
+        if std::env::var_os(ALONE).is_none() {
+            let mut again = std::process::Command::new("prlimit");
+            again.arg("--nofile=64").arg(std::env::current_exe().unwrap()).env(ALONE, "1");
+            let done = again.arg("because_descriptors_have_run_out").output().unwrap();
+            let said = String::from_utf8_lossy(&done.stdout);
+            return assert!(said.contains("ok. 1 passed"), "{said}");
+        }
+        let dir = tempfile::tempdir().unwrap();
+        let (mut child, target) = stand_in(dir.path());
+        let pid_file = dir.path().join("x.pid");
+        std::fs::write(&pid_file, format!("{}\n", target.pid)).unwrap();
+        let mut all: Vec<_> = std::iter::from_fn(|| std::fs::File::open("/").ok()).collect();
+        let has_ended = exited(&target, Some(Duration::from_millis(50))).await;
+        let one = all.pop();
+        let found = std::thread::scope(|scope| {
+            let found = scope.spawn(|| look_by_pid_file(pid_file.to_str().unwrap()));
+            std::thread::sleep(3 * SHORTAGE_PAUSE);
+            drop(one);
+            found.join().unwrap()
+        });
+        let signalled = signal(&target, Signal::Continue);
+        child.kill().unwrap();
+        child.wait().unwrap();
+        assert!(!has_ended && found.is_some() && signalled.is_err(), "{found:?} {signalled:?}");
     }
 
     #[tokio::test]
@@ -413,7 +472,7 @@ mod tests {
             while !std::fs::read_to_string(&cmdline).unwrap().starts_with("glusterfsd\0") {
                 std::thread::sleep(Duration::from_millis(5));
             }
-            let found = look(child.id().cast_signed());
+            let found = look(child.id().cast_signed()).unwrap();
             child.kill().unwrap();
             child.wait().unwrap();
             assert_eq!(found, None);

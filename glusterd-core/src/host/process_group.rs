@@ -17,7 +17,8 @@ fn is_there(group: &ProcessRef) -> bool {
     let Ok(entries) = std::fs::read_dir("/proc") else { return false };
     let pids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     let is_meant = |pid: i32| {
-        look(pid).is_some_and(|one| one.args.iter().any(|arg| arg.contains(&group.marker)))
+        let found = look(pid).ok().flatten();
+        found.is_some_and(|one| one.args.iter().any(|arg| arg.contains(&group.marker)))
     };
     pids.into_iter().any(|pid: i32| group_of(pid) == Some(group.pid) && is_meant(pid))
 }
