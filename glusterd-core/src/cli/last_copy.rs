@@ -6,7 +6,9 @@
 use super::common::PoolStatus;
 use crate::host::FragmentVersions;
 use crate::model::{Brick, Kind, Layout, NodeId, Refusal, Volume};
-use crate::ops::{FindMounts, FindUnhealed, GetFragmentVersions, GetStatus, PlanContext};
+use crate::ops::{
+    FindMounts, FindUnhealed, GetFragmentVersions, GetStatus, PlanContext, Responses,
+};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use uuid::Uuid;
@@ -21,6 +23,48 @@ struct Handover<'a> {
     staying: Vec<&'a Brick>,
 }
 
+/// Which bricks run of the sets that hand files over, for the checks below. `positions`: of the bricks that leave.
+///
+/// # Errors
+/// The node of one of them is in the pool and does not say.
+pub async fn status_of_sets(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    positions: &[usize],
+) -> Result<PoolStatus, Refusal> {
+    let stays_in_part = |at: &usize| set_of(volume, *at).any(|(it, _)| !positions.contains(&it));
+    let leaving: Vec<usize> = positions.iter().copied().filter(stays_in_part).collect();
+    let bricks = leaving.iter().flat_map(|at| set_of(volume, *at));
+    let holders: BTreeSet<NodeId> = bricks.map(|(_, brick)| brick.node).collect();
+    let nodes = cx.alive().into_iter().filter(|node| holders.contains(node)).collect();
+    let asked = GetStatus { volume: volume.name.to_string(), detail: false };
+    let responses = cx.ask_all(nodes, asked).await;
+    refuse_silent(volume, &leaving, &responses)?;
+    Ok(PoolStatus::of(responses))
+}
+
+/// A node that has gone meanwhile counts as one that is away.
+fn refuse_silent<T>(
+    volume: &Volume,
+    leaving: &[usize],
+    responses: &Responses<T>,
+) -> Result<(), Refusal> {
+    let with_data = leaving.iter().filter(|at| !volume.layout.is_arbiter(**at));
+    for brick in with_data.map(|at| &volume.bricks[*at]) {
+        if let Some((_, Err(error))) = responses.iter().find(|(node, _)| *node == brick.node)
+            && !error.is_gone()
+        {
+            return Err(Refusal::staged(format!(
+                "Brick {} may have files that no other brick has, and its node does not say ({}). 'glusterd health' tells what is \
+                 wrong there. To give up what only this brick has, switch that machine off.",
+                brick.spec(),
+                error.text()
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// `positions`: of the bricks that leave. Of one whose node is away, or that is down and cannot be read, nothing is known, and it
 /// may leave.
 ///
@@ -29,14 +73,10 @@ struct Handover<'a> {
 pub async fn refuse_last_copies(
     cx: &PlanContext<'_>,
     volume: &Volume,
+    status: &PoolStatus,
     positions: &[usize],
 ) -> Result<(), Refusal> {
-    let handovers = handovers(volume, positions);
-    if handovers.is_empty() {
-        return Ok(());
-    }
-    let status = status_of(cx, volume).await;
-    for Handover { leaving, staying } in &handovers {
+    for Handover { leaving, staying } in &handovers(volume, positions) {
         let Some(runs) = status.is_online(leaving) else { continue };
         if runs && staying.iter().all(|brick| status.is_online(brick) != Some(true)) {
             let why = format!(
@@ -79,13 +119,13 @@ pub async fn refuse_last_copies(
 pub async fn refuse_lost_quorum(
     cx: &PlanContext<'_>,
     volume: &Volume,
+    status: &PoolStatus,
     at: usize,
 ) -> Result<(), Refusal> {
     let (leaf, leaving) = (volume.layout.leaf(), &volume.bricks[at]);
     if volume.layout.kind != Kind::Replicate || volume.layout.thin_arbiter > 0 {
         return Ok(());
     }
-    let status = status_of(cx, volume).await;
     let set = set_of(volume, at).map(|(_, brick)| brick);
     // A brick runs on without its daemon, but the mounts' next graph does not find its port.
     let mut up: Vec<bool> = set.map(|brick| status.is_online(brick) == Some(true)).collect();
@@ -114,13 +154,13 @@ pub async fn refuse_lost_quorum(
 pub async fn refuse_needed_fragments(
     cx: &PlanContext<'_>,
     volume: &Volume,
+    status: &PoolStatus,
     at: usize,
 ) -> Result<(), Refusal> {
     let (layout, leaving) = (&volume.layout, &volume.bricks[at]);
     if layout.kind != Kind::Disperse {
         return Ok(());
     }
-    let status = status_of(cx, volume).await;
     let runs = |brick: &Brick| status.is_online(brick) == Some(true);
     if !runs(leaving) {
         return Ok(());
@@ -177,13 +217,6 @@ fn needed_fragments(
 pub fn set_of(volume: &Volume, at: usize) -> impl Iterator<Item = (usize, &Brick)> {
     let leaf = volume.layout.leaf();
     volume.bricks.iter().enumerate().skip(at / leaf * leaf).take(leaf)
-}
-
-async fn status_of(cx: &PlanContext<'_>, volume: &Volume) -> PoolStatus {
-    let has_brick = |node: &NodeId| volume.bricks.iter().any(|brick| brick.node == *node);
-    let nodes = cx.alive().into_iter().filter(has_brick).collect();
-    let asked = GetStatus { volume: volume.name.to_string(), detail: false };
-    PoolStatus::of(cx.ask_all(nodes, asked).await)
 }
 
 /// Whole sets that leave hand nothing over.
@@ -244,5 +277,21 @@ mod tests {
         check(&["2", "2", "2", "2"], 2, false);
         check(&["2", "2", "2", "1"], 2, true);
         check(&["2", "2", "1", "1"], 2, true);
+    }
+
+    #[test]
+    fn a_copy_stays_while_its_node_is_in_the_pool_and_does_not_answer() {
+        use crate::ops::NodeError::NoResponse;
+        use crate::supervise::sample::{self, ME, OTHER};
+        let layout = Layout { kind: Kind::Replicate, replica: 3, arbiter: 1, ..Layout::DISTRIBUTE };
+        let volume = Volume { layout, ..sample::volume("v", &["/a", "/b", "/c"]) };
+        let is_refused = |at: usize, node: NodeId, why: &str| {
+            let responses: Responses<()> = vec![(node, Err(NoResponse(why.to_owned())))];
+            refuse_silent(&volume, &[at], &responses).is_err()
+        };
+        assert!(is_refused(0, ME, "does not answer"));
+        assert!(!is_refused(0, ME, "is not connected any more"));
+        assert!(!is_refused(0, OTHER, "does not answer"));
+        assert!(!is_refused(2, ME, "does not answer"), "the arbiter");
     }
 }

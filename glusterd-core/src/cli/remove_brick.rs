@@ -6,7 +6,7 @@ use super::common::{
     self, CommandArgs, PRE_VALIDATION, PoolStatus, STAGING, blamed, handler_volume,
 };
 use super::hosts::find_bricks;
-use super::last_copy::refuse_last_copies;
+use super::last_copy::{refuse_last_copies, status_of_sets};
 use super::missing_mounts::{await_stranded_mounts, refuse_missing_mounts};
 use super::motion::{new_task, refuse_unfit_clients};
 use super::remove_layout::{Leaving, layout_after, leaving};
@@ -267,7 +267,8 @@ impl Operation for RemoveBrick {
                 self.remove(volume, &leaving)
             }
             RemovalAction::Force => {
-                refuse_last_copies(cx, volume, &leaving.positions).await?;
+                let status = status_of_sets(cx, volume, &leaving.positions).await?;
+                refuse_last_copies(cx, volume, &status, &leaving.positions).await?;
                 refuse_lost_votes(cx, volume, &leaving.positions).await?;
                 self.remove(volume, &leaving)
             }

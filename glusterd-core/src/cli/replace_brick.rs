@@ -10,13 +10,15 @@ use super::bricks::{PlacedBrick, WantedBricks};
 use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, blamed, handler_volume};
 use super::former_bricks::{refuse_former_files, refuse_left_links};
 use super::hosts::{HostTable, find_brick};
-use super::last_copy::{refuse_last_copies, refuse_lost_quorum, refuse_needed_fragments, set_of};
+use super::last_copy::{
+    refuse_last_copies, refuse_lost_quorum, refuse_needed_fragments, set_of, status_of_sets,
+};
 use super::missing_mounts::{await_stranded_mounts, refuse_mounts_of_old_brick};
 use super::motion::{blame_new, mark_new};
 use super::replication::refuse_while_replicating;
-use crate::model::{Brick, BrickSpec, DefragStatus, Kind, NodeId, Refusal, Volume, overlaps};
+use crate::model::{Brick, BrickSpec, DefragStatus, Kind, Refusal, Volume, overlaps};
 use crate::ops::{
-    Access, Commit, GetStatus, JoiningBricks, Operation, PlanContext, RetireBrick, SuspendBrick,
+    Access, Commit, JoiningBricks, Operation, PlanContext, RetireBrick, SuspendBrick,
 };
 use crate::rpc::Dict;
 use crate::supervise::lost_disk;
@@ -157,16 +159,12 @@ impl ReplaceBrick {
     }
 
     /// The new brick gets its files from the others of its set, and clients are left with those meanwhile.
-    async fn check_sources(
+    fn check_sources(
         &self,
-        cx: &PlanContext<'_>,
         volume: &Volume,
+        status: &PoolStatus,
         at: usize,
     ) -> Result<(), Refusal> {
-        let has_brick = |node: &NodeId| set_of(volume, at).any(|(_, brick)| brick.node == *node);
-        let nodes = cx.alive().into_iter().filter(has_brick).collect();
-        let asked = GetStatus { volume: self.volume.clone(), detail: false };
-        let status = PoolStatus::of(cx.ask_all(nodes, asked).await);
         let down = missing_sources(volume, at, |brick| status.is_online(brick) == Some(true));
         if down.is_empty() {
             return Ok(());
@@ -242,10 +240,11 @@ impl ReplaceBrick {
                 refuse_former_files(std::slice::from_ref(&placed))?;
             }
         }
-        self.check_sources(cx, volume, at).await?;
-        refuse_last_copies(cx, volume, &[at]).await?;
-        refuse_needed_fragments(cx, volume, at).await?;
-        refuse_lost_quorum(cx, volume, at).await?;
+        let status = status_of_sets(cx, volume, &[at]).await?;
+        self.check_sources(volume, &status, at)?;
+        refuse_last_copies(cx, volume, &status, &[at]).await?;
+        refuse_needed_fragments(cx, volume, &status, at).await?;
+        refuse_lost_quorum(cx, volume, &status, at).await?;
         if placed.node != old.node {
             refuse_mounts_of_old_brick(cx, volume, old).await?;
         }
