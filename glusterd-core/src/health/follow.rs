@@ -160,7 +160,8 @@ fn with_first(own: Option<Finding>, judged: &PoolHealth) -> PoolHealth {
 }
 
 /// This node's clock against another one's, from messages that take their time: one that came late says
-/// nothing of the clock, so two in a row have to agree.
+/// nothing of the clock, so two in a row have to agree. Those that a node has missed come together and agree
+/// too; the first one in time takes that back, since no message comes early.
 #[derive(Debug, Default)]
 struct ClockDifference {
     last: Option<i64>,
@@ -175,6 +176,8 @@ impl ClockDifference {
         // Within a second it is the same difference: a report is not written anew for it.
         if is_confirmed && self.stated.abs_diff(ahead) > 1 {
             self.stated = ahead;
+        } else if self.stated > ahead.max(0) + 1 {
+            self.stated = ahead.max(0);
         }
         self.last = Some(ahead);
     }
@@ -194,6 +197,7 @@ mod tests {
         assert_eq!([hear(100, 100), hear(160, 190), hear(220, 221)], [0; 3]);
         assert_eq!([hear(280, 240), hear(340, 300), hear(400, 361)], [0, -40, -40]);
         assert_eq!([hear(460, 460), hear(520, 520)], [-40, 0]);
+        assert_eq!([hear(530, 548), hear(530, 548), hear(549, 549)], [0, 18, 0]);
     }
 
     /// As under an etcd that is full: it answers, and takes no writes.
