@@ -39,7 +39,7 @@ impl Supervisor {
     ) -> Vec<Failure> {
         let mut failures = Vec::new();
         for kind in SERVICES {
-            for name in self.volumes_of(kind, view) {
+            for name in self.volumes_of(kind, view).await {
                 let service = ServiceInstance { kind, volume: name.as_deref() };
                 if let Err(text) = self.converge_service(view, service).await {
                     tracing::error!(service = kind.name, volume = name, text, "service failed");
@@ -61,7 +61,7 @@ impl Supervisor {
         }
         let mut has_tried = false;
         for kind in SERVICES.into_iter().filter(|kind| kind.holds_up_writes) {
-            for name in self.volumes_of(kind, view) {
+            for name in self.volumes_of(kind, view).await {
                 let service = ServiceInstance { kind, volume: name.as_deref() };
                 has_tried |= self.serving.alone(self.restart_service(view, service)).await;
             }
@@ -87,19 +87,23 @@ impl Supervisor {
         true
     }
 
-    /// The volumes that need one, and those of which a daemon is known; `None` for a node's daemon.
-    fn volumes_of(&self, kind: &ServiceKind, view: &View) -> BTreeSet<Option<String>> {
+    /// The volumes that need one, and those of which a daemon is known or has left its pid file; `None` for a node's daemon.
+    async fn volumes_of(&self, kind: &ServiceKind, view: &View) -> BTreeSet<Option<String>> {
         match kind.scope {
             // `shd` sees to it.
             ServiceScope::Attached => BTreeSet::new(),
             ServiceScope::Node => BTreeSet::from([None]),
             ServiceScope::Volume => {
+                let left = self.first_pid_files().await.iter();
+                let left = left.filter(|(_, file)| file.ends_with(kind.pid_file));
+                let left =
+                    left.filter_map(|(folder, _)| Some(view.volume(folder)?.name.to_string()));
                 let services = self.services.lock();
                 let known = services.keys().filter(|(name, _)| *name == kind.name);
                 let known = known.map(|(_, volume)| volume.clone());
                 let needed = view.started().filter(|volume| (kind.needs)(volume));
                 let needed = needed.map(|volume| volume.name.as_str().to_owned());
-                known.chain(needed).map(Some).collect()
+                known.chain(needed).chain(left).map(Some).collect()
             }
         }
     }

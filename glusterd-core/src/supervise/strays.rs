@@ -90,13 +90,17 @@ impl Supervisor {
         found
     }
 
+    /// Those that were there before this daemon started a brick.
+    pub(super) async fn first_pid_files(&self) -> &[(String, String)] {
+        self.first_pid_files.get_or_init(|| self.pid_files()).await
+    }
+
     /// Two processes on one folder share no locks.
     ///
     /// # Errors
     /// A process from before this daemon serves the brick under another name of its volume.
     pub(super) async fn refuse_served(&self, brick: &Brick, pid_file: &str) -> Result<(), String> {
-        let first = self.first_pid_files.get_or_init(|| self.pid_files()).await;
-        for (folder, other) in first {
+        for (folder, other) in self.first_pid_files().await {
             if other != pid_file
                 && file_name(other) == file_name(pid_file)
                 && let Some(Process { pid, .. }) = self.process_of_brick(other, brick).await

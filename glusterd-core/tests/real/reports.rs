@@ -431,3 +431,23 @@ fn a_brick_that_is_down_can_be_replaced_by_itself() {
     node.must(replace);
     assert_eq!(node.sh("pgrep -c glusterfsd").out, "3\n");
 }
+
+#[test]
+fn a_node_that_was_away_ends_the_services_that_are_not_needed_any_more() {
+    let field = pool();
+    for volume in ["a", "b"] {
+        field.must(1, &format!("volume create {volume} node{{1,2,3}}:/srv/b/{volume} force"));
+        field.must(1, &format!("volume set {volume} features.uss on config.gfproxyd on"));
+        field.must(1, &format!("volume start {volume}"));
+    }
+    let list =
+        "pgrep -ax glusterfsd | grep -oE 'volfile-id (snapd|gfproxyd)/.' | cut -d' ' -f2 | sort";
+    let services = |field: &Field| field.node(3).sh(list).out;
+    field.until("they run", SETTLE, |field| services(field).lines().count() == 4);
+    field.node(3).end("TERM");
+    field.until("it is away", SETTLE, |field| field.connected(1) == 1);
+    field.must(1, "volume set a features.uss off");
+    field.must(1, "volume stop b");
+    field.start(3);
+    field.until("one is left", SETTLE, |field| services(field) == "gfproxyd/a\n");
+}
