@@ -223,7 +223,9 @@ impl Sampler {
         for key in bricks.keys().filter(runs) {
             let Some((volume, brick)) = key.find(view) else { continue };
             let other = timeout(ANSWER_TIMEOUT, swapped_with(&*self.host, volume, brick)).await;
-            found.extend(other.ok().flatten().map(|other| (key.clone(), other)));
+            found.extend(
+                other.ok().and_then(Result::ok).flatten().map(|other| (key.clone(), other)),
+            );
         }
         found
     }

@@ -23,14 +23,14 @@ const ROOT: Uuid = Uuid::from_u128(1);
 pub type FragmentVersions = BTreeMap<Uuid, String>;
 
 /// The gfids in the index. Bricks without copies have none.
-pub(super) fn indexed(brick: &str) -> io::Result<impl Iterator<Item = Uuid> + use<>> {
+pub(super) fn indexed(brick: &str) -> io::Result<impl Iterator<Item = io::Result<Uuid>> + use<>> {
     let entries = match std::fs::read_dir(format!("{brick}/{INDEX}")) {
         Ok(entries) => Some(entries),
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => return Err(error),
     };
     let gfid = |entry: std::fs::DirEntry| Uuid::try_parse(entry.file_name().to_str()?).ok();
-    Ok(entries.into_iter().flatten().filter_map(Result::ok).filter_map(gfid))
+    Ok(entries.into_iter().flatten().filter_map(move |entry| entry.map(gfid).transpose()))
 }
 
 /// A hard link to a file, or a symbolic link to a folder.
@@ -40,24 +40,36 @@ pub(super) fn path_of(brick: &str, gfid: Uuid) -> String {
 }
 
 /// A file or folder of which all the bricks with these ids have missed a change.
+///
+/// # Errors
+/// None was found, and not all that wait to be healed could be looked at.
 pub(super) fn unhealed_file(brick: &str, ids: &[String]) -> io::Result<Option<Uuid>> {
-    let is_unhealed = |gfid: &Uuid| {
-        // A new copy is marked as lacking everything, also if there is nothing.
-        let is_empty = *gfid == ROOT && matches!(file_of_volume(brick, None), Ok(None));
-        !is_empty && ids.iter().all(|id| has_missed(&path_of(brick, *gfid), id))
-    };
-    let mut index = indexed(brick)?;
-    match index.by_ref().take(EXAMINED_MAX).find(is_unhealed) {
-        None if index.next().is_some() => {
-            Err(io::Error::other(format!("more than {EXAMINED_MAX} files wait to be healed")))
+    for (examined, gfid) in indexed(brick)?.enumerate() {
+        if examined == EXAMINED_MAX {
+            let why = format!("more than {EXAMINED_MAX} files wait to be healed");
+            return Err(io::Error::other(why));
         }
-        found => Ok(found),
+        let gfid = gfid?;
+        // A new copy is marked as lacking everything, also if there is nothing.
+        let is_empty = gfid == ROOT && matches!(file_of_volume(brick, None), Ok(None));
+        if !is_empty && have_all_missed(&path_of(brick, gfid), ids)? {
+            return Ok(Some(gfid));
+        }
     }
+    Ok(None)
 }
 
-fn has_missed(path: &str, id: &str) -> bool {
-    let mut counters = [0u8; 12];
-    read_attribute(path, &format!("trusted.afr.{id}"), &mut counters).is_ok() && counters != [0; 12]
+fn have_all_missed(path: &str, ids: &[String]) -> io::Result<bool> {
+    for id in ids {
+        let mut counters = [0u8; 12];
+        match read_attribute(path, &format!("trusted.afr.{id}"), &mut counters) {
+            Ok(_) if counters != [0; 12] => {}
+            // The index keeps entries of deleted files for a while.
+            Ok(_) | Err(Errno::NODATA | Errno::NOENT) => return Ok(false),
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(true)
 }
 
 /// The versions of these fragments; without `gfids` of those in the index, and of the root. Those that the brick lacks
@@ -70,18 +82,19 @@ pub(super) fn fragment_versions(
         Some(gfids) => gfids,
         None if file_of_volume(brick, None)?.is_none() => Vec::new(),
         // A brick that was replaced a moment ago lacks everything, and no index says so yet.
-        None => indexed(brick)?.take(FRAGMENTS_MAX).chain([ROOT]).collect(),
+        None => indexed(brick)?.take(FRAGMENTS_MAX).chain([Ok(ROOT)]).collect::<io::Result<_>>()?,
     };
     let version = |gfid: Uuid| {
         let mut version = [0u8; 16];
         match read_attribute(&path_of(brick, gfid), "trusted.ec.version", &mut version) {
             Ok(_) | Err(Errno::NODATA) => {
-                Some((gfid, format!("{:x}", u128::from_be_bytes(version))))
+                Some(Ok((gfid, format!("{:x}", u128::from_be_bytes(version)))))
             }
-            Err(_) => None,
+            Err(Errno::NOENT) => None,
+            Err(error) => Some(Err(error.into())),
         }
     };
-    Ok(gfids.into_iter().filter_map(version).collect())
+    gfids.into_iter().filter_map(version).collect()
 }
 
 fn read_attribute(path: &str, name: &str, value: &mut [u8]) -> Result<usize, Errno> {

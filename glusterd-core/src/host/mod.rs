@@ -295,8 +295,19 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
 }
 
 impl dyn Host {
-    /// A file as text, in which bytes that are no UTF-8 are replaced; empty if [`Host::read`] fails.
+    /// A file as text, in which bytes that are no UTF-8 are replaced; empty if there is none.
+    ///
+    /// # Errors
+    /// The other ones of [`Host::read`].
+    pub async fn text_if_there(&self, path: &str, bytes_max: u64) -> io::Result<String> {
+        match self.read(path, bytes_max).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
+            read => Ok(String::from_utf8_lossy(&read?).into_owned()),
+        }
+    }
+
+    /// The same, and empty too if the file cannot be read. Nothing that protects data may go by it.
     pub async fn text_of(&self, path: &str, bytes_max: u64) -> String {
-        String::from_utf8_lossy(&self.read(path, bytes_max).await.unwrap_or_default()).into_owned()
+        self.text_if_there(path, bytes_max).await.unwrap_or_default()
     }
 }

@@ -47,7 +47,7 @@ pub struct ProcessUsage {
 
 pub(super) fn brick_usage(path: &str, to_heal_max: usize) -> io::Result<BrickUsage> {
     let space = rustix::fs::statvfs(path)?;
-    let files = indexed(path)?.enumerate();
+    let files = indexed(path)?.flatten().enumerate();
     let waiting = files.filter(|(at, gfid)| *at >= EXAMINED_MAX || !is_being_written(path, *gfid));
     let to_heal = waiting.take(to_heal_max).count() as u64;
     Ok(BrickUsage {

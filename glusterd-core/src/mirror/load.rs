@@ -207,7 +207,10 @@ pub(super) fn load_volume(dir: &Path, name: &VolumeName) -> Result<(Volume, File
     // Progress of a task is not worth a volume.
     let volume = volume.or_else(|_| parse::volume(name, &info, &bricks, None));
     let mut volume = volume.map_err(|error| error.to_string())?;
-    if let Ok(conf) = disk::read_bytes(&dir.join(quota::CONF)) {
+    // While quota is on the file has a first line, unless a power cut has emptied it.
+    let has_quota = volume.options.is_on("features.quota");
+    let conf = disk::read_bytes(&dir.join(quota::CONF)).ok();
+    if let Some(conf) = conf.filter(|conf| !(has_quota && conf.is_empty())) {
         let cksum = disk::read(&dir.join(quota::CKSUM)).unwrap_or_default();
         volume.quota = quota::parse(&conf, &cksum)
             .map_err(|wrong| format!("{}: {wrong}", dir.join(quota::CONF).display()))?;

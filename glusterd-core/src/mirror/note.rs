@@ -19,7 +19,9 @@
 
 use super::beside_info::{self, quota_text};
 use super::text;
-use crate::model::{FileState, Global, NodeId, Peer, Release, SnapshotName, Volume, VolumeName};
+use crate::model::{
+    FileState, Global, NodeId, Peer, QuotaList, Release, SnapshotName, Volume, VolumeName,
+};
 use crate::options::OptionMap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -178,8 +180,11 @@ impl Note {
         self.volumes.get(name).is_some_and(|it| it.is(found) && it.state.digest != found.digest)
     }
 
-    /// Whether others have changed its limits.
+    /// Whether others have changed its limits. Removing all of them leaves a version; a list without one was lost.
     pub fn has_other_quota(&self, volume: &Volume) -> bool {
+        if volume.options.is_on("features.quota") && volume.quota == QuotaList::default() {
+            return false;
+        }
         let now = beside_info::digest(&quota_text(volume));
         self.quotas.get(&volume.name).is_some_and(|(last, before)| now != *last && now != *before)
     }
@@ -461,7 +466,7 @@ mod tests {
             volume.options.set("features.quota", "on");
             let limit =
                 |gfid: &u128| QuotaLimit { gfid: Uuid::from_u128(*gfid), kind: LimitKind::Usage };
-            volume.quota.limits = gfids.iter().map(limit).collect();
+            volume.quota = QuotaList { version: 4, limits: gfids.iter().map(limit).collect() };
             volume
         };
         let mut note = noted();
@@ -474,6 +479,7 @@ mod tests {
         {
             assert_eq!(note.has_other_quota(&limited(gfids)), is_other, "{gfids:?}");
         }
+        assert!(!note.has_other_quota(&Volume { quota: QuotaList::default(), ..limited(&[]) }));
     }
 
     #[test]

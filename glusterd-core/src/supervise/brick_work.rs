@@ -8,7 +8,7 @@ use super::launch::LaunchContext;
 use super::process_client::ProcessCall;
 use super::record::{BrickKey, BrickRecord, Running, State, bricks_of};
 use super::supervisor::Supervisor;
-use crate::host::{OperatorEvent, Process, VolumeIdCheck};
+use crate::host::{OperatorEvent, VolumeIdCheck};
 use crate::model::{Brick, Kind, SnapshotOf, Volume, VolumeName};
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
@@ -108,20 +108,21 @@ impl Supervisor {
         brick: &Brick,
         key: &BrickKey,
     ) -> Result<(), String> {
-        match self.host.check_volume_id(&brick.path, view.mark_of(volume).0.as_bytes()).await {
-            VolumeIdCheck::Ours => {}
-            VolumeIdCheck::Missing(why) => {
-                return Err(format!("{why}. {}", lost_disk(volume, brick)));
-            }
+        let mark = view.mark_of(volume);
+        let unmarked = match self.host.check_volume_id(&brick.path, mark.0.as_bytes()).await {
+            VolumeIdCheck::Ours => None,
+            VolumeIdCheck::Missing(why) => Some(why),
             VolumeIdCheck::Other(why) => return Err(why),
-        }
+        };
         let pid_file = self.host.dirs().brick_pid_file(volume, brick);
-        let running = match self.running_brick(volume, brick).await {
-            Some((running, _)) => {
+        let running = match (self.running_brick(volume, brick).await, &unmarked) {
+            // It serves its clients whether or not its folder can be read at this moment.
+            (Some(running), _) => {
                 self.let_writers_go(volume, brick, &running).await;
                 running
             }
-            None => {
+            (None, Some(why)) => return Err(format!("{why}. {}", lost_disk(volume, brick))),
+            (None, None) => {
                 self.first_quorum.refuse_unconfirmed(&*self.host, view, volume).await?;
                 self.refuse_replaced(volume, brick).await?;
                 self.refuse_served(brick, &pid_file).await?;
@@ -138,8 +139,10 @@ impl Supervisor {
         if let Err(err) = self.ports.enter(&brick.path, running.port) {
             tracing::warn!(path = brick.path, %err, "clients will not find a brick");
         }
-        // The bricks of snapshots are never written.
-        if let Some(volume) = view.volumes.get(&volume.name) {
+        if let Some(why) = unmarked {
+            tracing::error!(path = brick.path, why, "a brick runs, and could not be started again");
+        } else if let Some(volume) = view.volumes.get(&volume.name) {
+            // The bricks of snapshots are never written.
             self.note_brick_id(volume.clone(), brick);
         }
         self.record_brick(volume, brick, key, State::Running(running.clone()));
@@ -149,7 +152,7 @@ impl Supervisor {
     }
 
     /// The process that runs this brick already, from before this daemon started.
-    async fn running_brick(&self, volume: &Volume, brick: &Brick) -> Option<(Running, Process)> {
+    async fn running_brick(&self, volume: &Volume, brick: &Brick) -> Option<Running> {
         let pid_file = self.host.dirs().brick_pid_file(volume, brick);
         let process = match self.process_of_brick(&pid_file, brick).await {
             Some(process) => process,
@@ -157,7 +160,7 @@ impl Supervisor {
         };
         let running = brick::adopted(&process)?;
         tracing::info!(path = brick.path, pid = running.pid, "discovered already-running brick");
-        Some((running, process))
+        Some(running)
     }
 
     /// Puts the brick into a process that runs others. `None`: it needs one of its own.
@@ -220,6 +223,8 @@ impl Supervisor {
                 return outcome;
             }
         } else {
+            // Somebody may have started it by hand.
+            self.end_unrecorded(view, key).await?;
             self.change_brick(key, |record| record.state = State::Stopped);
         }
         self.processes_changed();
@@ -300,18 +305,30 @@ impl Supervisor {
     /// A brick that should not run and of which nothing is known: it may be from before this daemon.
     async fn stop_stray(&self, view: &View, key: &BrickKey) -> Result<(), String> {
         let Some((volume, brick)) = key.find(view) else { return Ok(()) };
-        let pid_file = self.host.dirs().brick_pid_file(volume, brick);
-        if let Some((running, process)) = self.running_brick(volume, brick).await {
-            // A shared process may carry bricks that stay; with its last brick it ends itself.
-            let detached =
-                process.has("--brick-mux") && self.terminate(key, &running, false).await.is_ok();
-            if !detached {
-                self.end_process(&running.reference()).await?;
-            }
-        }
-        self.unlink(&pid_file).await;
+        self.end_unrecorded(view, key).await?;
+        self.unlink(&self.host.dirs().brick_pid_file(volume, brick)).await;
         self.record_brick(volume, brick, key, State::Stopped);
         Ok(())
+    }
+
+    /// Ends the brick if a process that is not recorded as its own serves it.
+    async fn end_unrecorded(&self, view: &View, key: &BrickKey) -> Result<(), String> {
+        let Some((volume, brick)) = key.find(view) else { return Ok(()) };
+        match self.running_brick(volume, brick).await {
+            // A shared process may carry bricks that stay, so it is never killed; with its last brick it ends itself.
+            Some(running) if running.is_multiplexing => {
+                match self.terminate(key, &running, false).await {
+                    Err(_)
+                        if self.host.exited(&running.reference(), Some(TERMINATE_BOUND)).await =>
+                    {
+                        Ok(())
+                    }
+                    outcome => outcome,
+                }
+            }
+            Some(running) => self.end_process(&running.reference()).await,
+            None => Ok(()),
+        }
     }
 }
 

@@ -29,13 +29,17 @@ fn file_name(volume: &Volume, brick: &Brick) -> String {
 
 impl FolderHistory {
     /// `None` unless the brick is a copy: a fragment that is behind is known by its version, and other bricks are not healed.
-    pub async fn read(host: &dyn Host, volume: &Volume, brick: &Brick) -> Option<FolderHistory> {
+    pub async fn read(
+        host: &dyn Host,
+        volume: &Volume,
+        brick: &Brick,
+    ) -> io::Result<Option<FolderHistory>> {
         if volume.layout.kind != Kind::Replicate {
-            return None;
+            return Ok(None);
         }
         let file = format!("{}/{}", directory(host), file_name(volume, brick));
-        let folders = host.text_of(&file, FILE_BYTES_MAX).await.lines().map(String::from).collect();
-        Some(FolderHistory { file, folders })
+        let text = host.text_if_there(&file, FILE_BYTES_MAX).await?;
+        Ok(Some(FolderHistory { file, folders: text.lines().map(String::from).collect() }))
     }
 
     pub fn has_several(&self) -> bool {

@@ -5,8 +5,9 @@
 
 use super::folder_history::FolderHistory;
 use super::supervisor::Supervisor;
-use crate::host::{BRICK_ID_FILE, Host};
+use crate::host::{BRICK_ID_FILE, Host, reason};
 use crate::model::{Brick, Kind, Volume};
+use std::io;
 use std::sync::Arc;
 
 const BRICK_ID_BYTES_MAX: u64 = 8 << 10;
@@ -67,34 +68,45 @@ impl<'a> NotedBrick<'a> {
 }
 
 /// The other brick of the volume whose files the folder of `brick` has, as `HOST:PATH`. Waits as long as the disk does.
-pub async fn swapped_with(host: &dyn Host, volume: &Volume, brick: &Brick) -> Option<String> {
+///
+/// # Errors
+/// Its note cannot be read.
+pub async fn swapped_with(
+    host: &dyn Host,
+    volume: &Volume,
+    brick: &Brick,
+) -> io::Result<Option<String>> {
     // Bricks without copies can stand in for each other, since their folders say which files they have.
     if volume.layout.kind == Kind::Distribute {
-        return None;
+        return Ok(None);
     }
-    let text = host.text_of(&brick_id_file(brick), BRICK_ID_BYTES_MAX).await;
-    let noted = NotedBrick::other(volume, brick, &text)?;
+    let text = host.text_if_there(&brick_id_file(brick), BRICK_ID_BYTES_MAX).await?;
+    let Some(noted) = NotedBrick::other(volume, brick, &text) else { return Ok(None) };
     let folder =
         host.folder_identity(&brick.path).await.unwrap_or_else(|_| noted.folder.to_owned());
-    noted.is_wrong_for(volume, brick, &folder).then(|| noted.spec(volume))
+    Ok(noted.is_wrong_for(volume, brick, &folder).then(|| noted.spec(volume)))
 }
 
 impl Supervisor {
     /// # Errors
-    /// The folder has the files of another brick of the volume, or another folder has been this brick since it ran.
+    /// The folder has the files of another brick of the volume, does not say, or another folder has been this brick since it ran.
     pub(super) async fn refuse_swapped(
         &self,
         volume: &Volume,
         brick: &Brick,
     ) -> Result<(), String> {
         let why = match swapped_with(&*self.host, volume, brick).await {
-            Some(other) => format!(
+            Ok(Some(other)) => format!(
                 "has the files of the brick {other}, and clients would read wrong data from it. Mount each disk at its own place"
             ),
-            None if self.was_replaced(volume, brick).await => {
+            Ok(None) if self.was_replaced(volume, brick).await => {
                 "is a disk that another one has replaced here, and clients would read old files from it. Mount that one".to_owned()
             }
-            None => return Ok(()),
+            Ok(None) => return Ok(()),
+            Err(error) => format!(
+                "may have the files of another brick: its {BRICK_ID_FILE} cannot be read ({}). Check the disk",
+                reason(&error)
+            ),
         };
         let (name, spec, path) = (&volume.name, brick.spec(), &brick.path);
         // 'rm -r *' leaves every file below .glusterfs, where healing finds it and takes it for up to date.
@@ -122,7 +134,10 @@ impl Supervisor {
 
     /// Whether the very folder has run as this copy, and another one after it. Nothing marks what it has missed: that was healed to the other.
     async fn was_replaced(&self, volume: &Volume, brick: &Brick) -> bool {
-        let Some(ran) = FolderHistory::read(&*self.host, volume, brick).await else { return false };
+        // The log tells of a history that cannot be read when the brick runs: the system's disk is no reason to keep it down.
+        let Ok(Some(ran)) = FolderHistory::read(&*self.host, volume, brick).await else {
+            return false;
+        };
         ran.has_several()
             && self.noted_folder(volume, brick).await.is_some_and(|it| ran.has_replaced(&it))
     }
@@ -132,19 +147,19 @@ impl Supervisor {
         let (host, brick) = (self.host.clone(), brick.clone());
         tokio::spawn(async move {
             let (path, file) = (&brick.path, brick_id_file(&brick));
-            if let Some(other) = swapped_with(&*host, &volume, &brick).await {
-                tracing::error!(
-                    "{path} runs with the files of the brick {other}, as {file} says: clients may read wrong data"
-                );
-                return;
-            }
             let written = async {
+                if let Some(other) = swapped_with(&*host, &volume, &brick).await? {
+                    tracing::error!(
+                        "{path} runs with the files of the brick {other}, as {file} says: clients may read wrong data"
+                    );
+                    return Ok(());
+                }
                 let folder = host.folder_identity(path).await?;
                 let text = brick_id_text(&volume, &brick, &folder);
                 if host.text_of(&file, BRICK_ID_BYTES_MAX).await != text {
                     host.write(&file, text.as_bytes()).await?;
                 }
-                match FolderHistory::read(&*host, &volume, &brick).await {
+                match FolderHistory::read(&*host, &volume, &brick).await? {
                     Some(ran) => ran.add(&*host, &folder).await,
                     None => Ok(()),
                 }
@@ -203,7 +218,7 @@ mod tests {
             let (here, noted) = (&volume.bricks[0], &volume.bricks[3]);
             let text = brick_id_text(&volume, noted, "noted");
             host.write(&brick_id_file(here), text.as_bytes()).await.unwrap();
-            assert_eq!(swapped_with(&host, &volume, here).await.is_some(), is_swapped);
+            assert_eq!(swapped_with(&host, &volume, here).await.unwrap().is_some(), is_swapped);
         }
     }
 

@@ -56,6 +56,7 @@ mod snapshots;
 mod stock_between;
 mod thin_arbiter;
 mod tools;
+mod unreadable;
 mod upgrade;
 mod upkeep;
 mod usual;

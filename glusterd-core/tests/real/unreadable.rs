@@ -1,0 +1,126 @@
+//! What cannot be read, or gives no answer, does not count as absent, empty or healed.
+
+use super::field::{Backend, Field, Plan, SETTLE};
+use super::operators::finds;
+use super::sandbox::{Kind, Sandbox};
+use super::writer::Writer;
+
+fn brick_processes(machine: &Sandbox) -> String {
+    machine.sh("pgrep -x glusterfsd").out
+}
+
+fn is_online(machine: &Sandbox, brick: &str) -> bool {
+    machine.gluster(&format!("volume status {brick} --xml")).out.contains("<status>1</status>")
+}
+
+fn with_mounted_copies() -> Field {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    field
+}
+
+#[test]
+fn a_stop_ends_bricks_that_have_lost_their_mark_or_were_started_by_hand() {
+    let field = with_mounted_copies();
+    let writer = Writer::begin(&field.client);
+    let (unmarked, by_hand) = (field.node(3), field.node(2));
+    let ran = brick_processes(unmarked);
+    assert_eq!(unmarked.sh("setfattr -x trusted.glusterfs.volume-id /srv/b/v").exit, 0);
+    field.kill(3);
+    field.start(3);
+    unmarked.until("the brick is adopted", SETTLE, |it| is_online(it, "v node3:/srv/b/v"));
+    assert_eq!(brick_processes(unmarked), ran);
+    writer.end(&field.client);
+
+    let end = "cp /proc/$(pgrep -x glusterfsd)/cmdline /run/words && pkill -KILL -x glusterfsd";
+    assert_eq!(by_hand.sh(end).exit, 0);
+    by_hand.until("the brick is down", SETTLE, |it| !is_online(it, "v node2:/srv/b/v"));
+    assert_eq!(by_hand.sh("xargs -0 env < /run/words > /dev/null 2>&1").exit, 0);
+    field.must(1, "volume stop v");
+    field.all().for_each(|node| assert_eq!(brick_processes(field.node(node)), "", "node{node}"));
+}
+
+#[test]
+fn a_shared_process_that_does_not_answer_is_not_killed_for_one_brick() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume set all cluster.brick-multiplex on");
+    for volume in ["stays", "stops"] {
+        field.must(1, &format!("volume create {volume} node{{1,2,3}}:/srv/b/{volume} force"));
+        field.must(1, &format!("volume start {volume}"));
+    }
+    let node = field.node(3);
+    let ran = brick_processes(node);
+    node.end("TERM");
+    field.until("it is away", SETTLE, |field| field.connected(1) == 1);
+    field.must(1, "volume stop stops");
+    assert_eq!(node.sh("pkill -STOP -x glusterfsd").exit, 0);
+    field.start(3);
+    // A TERM waits until the process goes on.
+    node.until("the daemon has given up", SETTLE, |it| {
+        let is_told = "grep -q '/srv/b/stops: TERMINATE' /var/log/glusterfs/glusterd.log";
+        it.sh(is_told).exit == 0 || brick_processes(it).is_empty()
+    });
+    node.sh("pkill -CONT -x glusterfsd");
+    node.until("the other brick is up", SETTLE, |it| is_online(it, "stays node3:/srv/b/stays"));
+    assert_eq!(brick_processes(node), ran);
+}
+
+/// A folder is found by its gfid through one link for each level, of which the kernel follows 40.
+#[test]
+fn a_copy_stays_whose_unhealed_folder_cannot_be_examined() {
+    let sandbox = Sandbox::started(Kind::Ours);
+    sandbox.must("volume create v replica 2 node1:/srv/b/{a,b} force");
+    sandbox.must("volume set v cluster.self-heal-daemon off");
+    sandbox.must("volume start v");
+    let deep = format!("/mnt/m/{}", "d/".repeat(45));
+    assert_eq!(
+        sandbox.sh(&format!("mount -t glusterfs node1:/v /mnt/m && mkdir -p {deep}")).exit,
+        0
+    );
+    sandbox.must("volume reset-brick v node1:/srv/b/b start");
+    assert_eq!(sandbox.sh(&format!("mkdir {deep}new && umount /mnt/m")).exit, 0);
+    sandbox.must("volume start v force");
+    let removed = sandbox.gluster("volume remove-brick v replica 1 node1:/srv/b/a force");
+    assert!(removed.err.contains("may have files that no other copy has"), "{removed:?}");
+}
+
+#[test]
+fn a_brick_that_cannot_say_which_one_it_is_stays_down() {
+    let sandbox = Sandbox::started(Kind::Ours);
+    sandbox.must("volume create v replica 2 node1:/srv/b/{a,b} force");
+    sandbox.must("volume start v");
+    let note = "/srv/b/a/.glusterfs/brick_id";
+    sandbox.until("it is noted", SETTLE, |it| it.sh(&format!("test -s {note}")).exit == 0);
+    sandbox.must("volume stop v");
+    assert_eq!(sandbox.sh(&format!("rm {note} && ln -s brick_id {note}")).exit, 0);
+    sandbox.gluster("volume start v force");
+    assert!(!is_online(&sandbox, "v node1:/srv/b/a") && is_online(&sandbox, "v node1:/srv/b/b"));
+    sandbox.until("it is named", SETTLE, |it| {
+        it.sh("glusterd health").out.contains("brick_id cannot be read")
+    });
+    assert_eq!(sandbox.sh(&format!("rm {note}")).exit, 0);
+    sandbox.must("volume start v force");
+    finds(&sandbox, &[], 0);
+}
+
+#[test]
+fn a_list_of_limits_that_a_power_cut_has_emptied_is_written_again() {
+    let field = with_mounted_copies();
+    field.must(1, "volume quota v enable");
+    for folder in ["a", "b"] {
+        assert_eq!(field.client.sh(&format!("mkdir /mnt/m/{folder}")).exit, 0);
+        field.must(1, &format!("volume quota v limit-usage /{folder} 1GB"));
+    }
+    let conf = "/var/lib/glusterd/vols/v/quota.conf";
+    let sum = |node: usize| field.node(node).sh(&format!("cksum {conf}")).out;
+    let whole = sum(1);
+    field.until("all have the list", SETTLE, |_| sum(3) == whole);
+    field.cut_power(3);
+    assert_eq!(field.node(3).sh(&format!("truncate -s 0 {conf}")).exit, 0);
+    field.start(3);
+    field.until("it is written again", SETTLE, |_| sum(3) == whole);
+    field.must(3, "volume set v user.a b");
+    assert_eq!(sum(1), whole);
+}
