@@ -6,8 +6,9 @@
 
 use super::backends::{Login, login_of};
 use crate::boot::Settings;
-use crate::host::{certificate_folder_here, is_roots_alone};
+use crate::host::{SHARED_STORAGE_BRICK, certificate_folder_here, is_roots_alone};
 use crate::membership::CallingEnd;
+use crate::model::SHARED_STORAGE;
 use crate::serve::listener::{Security, Stream};
 use anyhow::Context;
 use async_trait::async_trait;
@@ -23,6 +24,8 @@ use tokio::time::timeout;
 
 /// Of a file's mode. A group may read keys: Debian has one for that.
 const READ_BY_EVERYBODY: u32 = 0o004;
+/// Of a folder's mode.
+const ENTERED_BY_EVERYBODY: u32 = 0o001;
 
 /// A client of the built-in store has said hello by then.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
@@ -117,7 +120,19 @@ pub fn findings(settings: &Settings) -> Vec<String> {
             )
         })
     }));
+    found.extend(open_shared_storage(settings));
     found
+}
+
+/// A mount's root has the mode of its bricks, and a brick is looked at since the mount may hang.
+fn open_shared_storage(settings: &Settings) -> Option<String> {
+    let brick = std::fs::metadata(settings.workdir.join(SHARED_STORAGE_BRICK)).ok()?;
+    let is_there = settings.workdir.join("vols").join(SHARED_STORAGE).exists();
+    (is_there && brick.permissions().mode() & ENTERED_BY_EVERYBODY != 0).then(|| {
+        "every user of a node can read the login of the shared storage in its mount, and become root with it: \
+         'chmod 700 /run/gluster/shared_storage' on one node"
+            .to_owned()
+    })
 }
 
 /// `secrets`: files with keys, beside those that the URL names.

@@ -110,7 +110,9 @@ pub(super) fn place(path: &str) -> io::Result<BrickPlace> {
 /// Makes the directory if it is missing and tells whether it can become a brick. Leaves no mark.
 /// Some text: what only force makes good.
 pub fn check(fs: &dyn BrickFs, ask: &PrepareBrick) -> Result<Option<String>, String> {
-    let created = match fs.mkdir(&ask.path, 0o755) {
+    // Whoever can enter a mount reads its login in `.meta`, and that of the shared storage makes him root.
+    let mode = if ask.volume == SHARED_STORAGE { 0o700 } else { 0o755 };
+    let created = match fs.mkdir(&ask.path, mode) {
         Ok(()) => true,
         Err(err) if err.kind() == io::ErrorKind::AlreadyExists => false,
         Err(err) => {

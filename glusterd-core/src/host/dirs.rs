@@ -14,6 +14,8 @@ use xxhash_rust::xxh64::xxh64;
 const SOCKET_DIR: &str = "/var/run/gluster";
 /// The files of the built-in store, below the working directory.
 pub const STORE_FOLDER: &str = "coordination/local";
+/// Below the working directory: where GlusterFS's hook script makes the bricks of the shared storage.
+pub const SHARED_STORAGE_BRICK: &str = "ss_brick";
 /// The default working directory, also the one that no brick may lie in.
 pub const WORK_DEFAULT: &str = "/var/lib/glusterd";
 pub const RUN_DEFAULT: &str = "/var/run/gluster";

@@ -36,7 +36,7 @@ pub use brick_dir::{
     BrickPlace, BrickReady, MarkBrick, PrepareBrick, StartBrick, VOLUME_ID, VolumeIdCheck, reason,
 };
 pub use client_mounts::ClientMount;
-pub use dirs::{Dirs, LOG_DEFAULT, RUN_DEFAULT, STORE_FOLDER, WORK_DEFAULT};
+pub use dirs::{Dirs, LOG_DEFAULT, RUN_DEFAULT, SHARED_STORAGE_BRICK, STORE_FOLDER, WORK_DEFAULT};
 pub use event::{OperatorEvent, ServiceName};
 pub use files::{is_roots_alone, make_folder_of_root};
 pub use filters::VolfileFilters;

@@ -2,7 +2,7 @@
 
 use super::brick::Brick;
 use super::layout::Layout;
-use super::names::{NodeId, VolumeId, VolumeName};
+use super::names::{NodeId, SHARED_STORAGE, VolumeId, VolumeName};
 use super::option_list::OptionList;
 use super::quota::QuotaList;
 use super::replication::ReplicationSession;
@@ -187,6 +187,11 @@ impl Volume {
 
     pub fn is_started(&self) -> bool {
         self.status == Status::Started
+    }
+
+    /// Whether it is the shared storage or a snapshot of it, which take nobody without their login.
+    pub fn is_shared_storage(&self) -> bool {
+        self.snapshot.as_ref().map_or(&self.name, |of| &of.parent).as_str() == SHARED_STORAGE
     }
 
     /// Whether the bricks turn some machines away. Otherwise whoever can fetch the volfile can change all files.

@@ -43,7 +43,7 @@ impl LocalNode {
 
     pub(super) async fn find_mounts(&self, volume: &str) -> Result<MountsByBrick, Refusal> {
         let view = self.store.view();
-        let volume = view.volume(volume).ok_or_else(no_such_volume)?;
+        let volume = view.any_volume(volume).ok_or_else(no_such_volume)?;
         let asked = volume.local_bricks(view.me).map(async |(_, brick)| {
             Some((brick.path.clone(), mounting_machines(&self.supervisor, volume, brick).await?))
         });

@@ -6,7 +6,9 @@ use super::node::{LocalNode, no_such_volume};
 use super::request::{DumpState, GetOptionFacts, RotateLog, WriteState};
 use super::response::NodeStatus;
 use crate::health::stay_disconnected;
-use crate::host::{Dirs, ProcessRef, Signal, has_rdma, has_user_translator, reason};
+use crate::host::{
+    Dirs, ProcessRef, SHARED_STORAGE_BRICK, Signal, has_rdma, has_user_translator, reason,
+};
 use crate::membership;
 use crate::model::{Brick, NodeId, Refusal, SHARED_STORAGE, Volume};
 use crate::options::{NodeFacts, OldClient};
@@ -32,7 +34,7 @@ impl LocalNode {
             let text = format!("Shared storage volume({SHARED_STORAGE}) already exists.");
             return Err(Refusal::staged(text));
         }
-        let brick = format!("{}/ss_brick", self.host.dirs().work);
+        let brick = format!("{}/{SHARED_STORAGE_BRICK}", self.host.dirs().work);
         self.host.remove_tree(&brick).await.map_err(|error| {
             let why = reason(&error);
             Refusal::staged(format!(

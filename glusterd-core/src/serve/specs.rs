@@ -21,9 +21,7 @@ use super::volfile_rules::{
 use crate::host::Host;
 use crate::membership::AddressOwner;
 use crate::mirror::Mirror;
-use crate::model::{
-    NodeId, OP_VERSION_10, Release, SHARED_STORAGE, Volume, VolumeSnapshot, daemon_port,
-};
+use crate::model::{NodeId, OP_VERSION_10, Release, Volume, VolumeSnapshot, daemon_port};
 use crate::options::{admits_to_directory, directory_host_names};
 use crate::rpc::Dict;
 use crate::store::View;
@@ -94,8 +92,8 @@ impl MirrorSpecs {
     async fn is_own_brick_at(&self, target: &VolfileTarget, ip: IpAddr) -> bool {
         let me = (self.view)().me;
         let own = brick_of(target).filter(|(_, brick)| brick.node == me);
-        match own.filter(|(volume, _)| volume.name.as_str() != SHARED_STORAGE) {
-            Some((_, brick)) => self.is_of_pool(ip).await && self.leads_to(&brick.host, ip).await,
+        match own.filter(|(volume, _)| !volume.is_shared_storage()) {
+            Some((_, brick)) => self.leads_to(&brick.host, ip).await,
             None => false,
         }
     }
@@ -177,8 +175,9 @@ impl MirrorSpecs {
                     && self.is_of_pool(ip).await
                     // Its mount of a directory needs no login, which would open all others.
                     && !self.has_directory_for(volume, ip).await
-                    // Guests and containers have a member's address too. In doubt a mount that runs must not end.
-                    && (self.has_mount)(volume.clone(), ip).await.unwrap_or(true)
+                    // Guests and containers have a member's address too. In doubt a mount that writes must not end; a
+                    // snapshot has none, and most of the time no brick that could answer.
+                    && (self.has_mount)(volume.clone(), ip).await.unwrap_or(volume.snapshot.is_none())
             }
         };
         if needs_login { self.look_up(id, true) } else { Some(target) }
@@ -546,6 +545,15 @@ mod tests {
             check(&files, id, user("10.0.0.4"), None).await;
         }
         check(&files, "v1", tcp("10.0.0.9"), Some(client)).await;
+    }
+
+    #[tokio::test]
+    async fn a_brick_gets_its_volfile_from_the_translated_address_of_its_host_name() {
+        let (file, translated) =
+            ("v1.vm.d-b0.vol", FakeHost::new(1).addresses("vm").await.unwrap());
+        let from = || tcp(&translated[0].to_string());
+        check(&[file], "v1.vm.d-b0", from(), Some(file)).await;
+        check(&["v1-shd.vol"], "shd/v1", from(), None).await;
     }
 
     #[tokio::test]

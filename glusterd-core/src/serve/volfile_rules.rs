@@ -2,7 +2,7 @@
 //!
 //! Pure. `specs` finds out who asks.
 
-use crate::model::{Brick, SHARED_STORAGE, Volume};
+use crate::model::{Brick, Volume};
 use crate::options::admits;
 use crate::volgen::{self, VolfileTarget};
 use std::net::IpAddr;
@@ -28,7 +28,7 @@ pub(super) fn brick_of(target: &VolfileTarget) -> Option<(&Volume, &Brick)> {
 pub(super) fn is_served_elsewhere(target: &VolfileTarget) -> bool {
     use volgen::Spec::{Client, GfproxyClient};
     matches!(target, VolfileTarget::Volume { volume, spec: Client { .. } | GfproxyClient, .. }
-        if volume.name.as_str() != SHARED_STORAGE)
+        if !volume.is_shared_storage())
 }
 
 pub(super) fn is_open_to_all(volume: &Volume) -> bool {

@@ -9,7 +9,7 @@
 use super::launch::{GLUSTERFSD, LaunchContext, server_port};
 use super::record::{BrickKey, BrickRecords, Running, State, bricks_of};
 use crate::host::{Command, Dirs, Process};
-use crate::model::{Brick, OptionList, SHARED_STORAGE, Volume, VolumeName, strip_dash_path};
+use crate::model::{Brick, OptionList, Volume, VolumeName, strip_dash_path};
 use crate::store::View;
 use std::collections::BTreeSet;
 
@@ -205,13 +205,14 @@ pub fn companion(
             fits.then(|| (key, running.clone()))
         })
     };
-    let shared = |volume: &Volume| volume.name.as_str() == SHARED_STORAGE;
     let others = view
         .volumes
         .values()
         // Another mark is told on the command line, for all bricks of a process.
         .filter(|_| view.mark_of(volume) == volume.id)
-        .filter(|other| other.id != volume.id && shared(other) == shared(volume))
+        .filter(|other| {
+            other.id != volume.id && other.is_shared_storage() == volume.is_shared_storage()
+        })
         .filter(|other| agree(&other.options, &volume.options));
     in_volume(volume).or_else(|| others.into_iter().find_map(|other| in_volume(other)))
 }

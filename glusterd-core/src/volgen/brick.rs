@@ -10,7 +10,7 @@ use super::VolgenError;
 use super::debug;
 use super::engine::{Build, plain, server_specials, set_login, set_ssl};
 use super::graph::Graph;
-use crate::model::{Brick, Kind, SHARED_STORAGE};
+use crate::model::{Brick, Kind};
 use crate::options::TranslatorNode;
 
 /// One brick's graph under construction.
@@ -167,7 +167,7 @@ fn server(node: &mut TranslatorNode, ctx: &Ctx<'_>) -> Result<(), VolgenError> {
         node.set("transport.address-family", family);
     }
     set_login(node, volume, path);
-    if volume.name.as_str() == SHARED_STORAGE {
+    if volume.is_shared_storage() {
         node.set("strict-auth-accept", "true");
     }
     if let Some(users) = volume.options.value("auth.ssl-allow") {

@@ -8,8 +8,8 @@
 //! (docs/differences.md).
 
 use crate::model::{
-    Brick, Kind, NodeId, SHARED_STORAGE, SnapshotName, Status, Transport, Volume, VolumeName,
-    VolumeSnapshot, strip_dash_path,
+    Brick, Kind, NodeId, SnapshotName, Status, Transport, Volume, VolumeName, VolumeSnapshot,
+    strip_dash_path,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -98,7 +98,7 @@ impl ServiceVolfile {
 
 /// Every volfile that the volume should have now.
 pub fn specs(volume: &Volume) -> Vec<Spec> {
-    let shared = volume.name.as_str() == SHARED_STORAGE;
+    let shared = volume.is_shared_storage();
     let bricks = 0..volume.bricks.len();
     let mut all: Vec<Spec> = bricks.clone().map(Spec::Brick).collect();
     for &wire in Wire::of(volume.transport) {

@@ -25,6 +25,17 @@ fn shared_storage_is_made_and_mounted() {
         let written = field.node(2).sh("echo x > /run/gluster/shared_storage/f");
         assert_eq!(written.exit, 0, "{written:?}");
         assert_eq!(field.node(3).sh("cat /run/gluster/shared_storage/f").out, "x\n");
+        let login = "setpriv --reuid 65534 --regid 65534 --clear-groups grep password /run/gluster/shared_storage/.meta/graphs/active/volfile";
+        let read = field.node(3).sh(login);
+        assert!(read.err.contains("Permission denied"), "{read:?}");
+        let advice = "chmod 700 /run/gluster/shared_storage";
+        assert!(!field.node(3).sh("glusterd check 2>&1").out.contains(advice));
+        // As stock's daemon makes it.
+        assert_eq!(
+            field.node(3).sh(&format!("chmod 755 /run/gluster/shared_storage && {login}")).exit,
+            0
+        );
+        assert!(field.node(3).sh("glusterd check 2>&1").out.contains(advice));
         field.must(1, "volume set all cluster.enable-shared-storage disable");
         field.until("no volume is left", SETTLE, |field| {
             field.gluster(1, "volume list").err.contains("No volumes present")

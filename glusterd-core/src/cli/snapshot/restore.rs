@@ -30,6 +30,8 @@ fn restored(volume: &Volume, snapshot: &VolumeSnapshot) -> Volume {
     Volume {
         name: volume.name.clone(),
         id: volume.id,
+        // Whoever was let into the snapshot must not get the volume with it.
+        credentials: volume.credentials.clone(),
         status: volume.status,
         version: volume.version + 1,
         start_epoch: volume.start_epoch,

@@ -1,7 +1,8 @@
 //! Three nodes: a snapshot shows one moment of all of them, and what a node missed is done when it returns.
 
 use super::{copies, make_bricks};
-use crate::field::{Backend, Field, Plan, SETTLE};
+use crate::field::{Backend, CLIENT, Field, Plan, SETTLE, address};
+use crate::network::must;
 
 const NODES: [usize; 3] = [1, 2, 3];
 
@@ -102,4 +103,30 @@ fn what_a_node_missed_is_done_when_it_returns() {
     assert_eq!([1, 2, 3].map(|node| field.node(node).sh(bricks).out), ["2\n"; 3]);
     field.mount("v");
     assert_eq!(field.client.sh("cat /mnt/m/file").out, "one\n");
+}
+
+#[test]
+fn a_snapshot_opens_nothing_that_its_volume_keeps_closed() {
+    let field = field();
+    field.must(1, &format!("volume set v auth.allow {}", address(CLIENT)));
+    field.must(1, "volume create gluster_shared_storage replica 3 node{1,2,3}:/srv/b2/brick");
+    field.must(1, "volume start gluster_shared_storage");
+    field.must(1, "snapshot create s v no-timestamp");
+    field.must(1, "snapshot create shared gluster_shared_storage no-timestamp");
+    let without_login = "text = volfile('node1', '/snaps/s/v')\nassert 'protocol/client' in text and 'password' not in text";
+    must(field.node(2), without_login);
+    field.must(1, "snapshot activate s");
+    must(field.node(2), without_login);
+
+    field.must(1, "snapshot activate shared");
+    let mount = "mkdir /mnt/s && mount -t glusterfs node1:/snaps/shared/gluster_shared_storage /mnt/s && mountpoint /mnt/s";
+    assert_ne!(field.client.sh(mount).exit, 0);
+    assert_eq!(field.node(1).sh(mount).exit, 0);
+
+    let login = || field.node(1).sh("grep ^password= /var/lib/glusterd/vols/v/info").out;
+    let before = login();
+    assert_eq!(field.client.sh("umount /mnt/m").exit, 0);
+    field.must(1, "volume stop v");
+    field.must(1, "snapshot restore s");
+    assert_eq!(login(), before);
 }
