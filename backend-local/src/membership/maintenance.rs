@@ -43,7 +43,6 @@ pub fn start(store: &LocalStore) {
         c: store.handle(),
         absent_since: Mutex::default(),
         former_authority_since: Mutex::default(),
-        logged_problem: Mutex::default(),
     };
     let task = {
         let (over, ended) = (over.clone(), ended.clone().drop_guard());
@@ -67,8 +66,6 @@ struct Maintenance {
     absent_since: Mutex<HashMap<String, Instant>>,
     /// Since when a former authority is trusted beside the present one.
     former_authority_since: Mutex<Option<Instant>>,
-    /// Why this node cannot keep the data, as last logged.
-    logged_problem: Mutex<String>,
 }
 
 impl Maintenance {
@@ -176,6 +173,8 @@ impl Maintenance {
             self.keep_data(true).await?;
         } else if is_among(&followers(&nodes, &masters)) {
             self.keep_data(false).await?;
+        } else {
+            *self.store.data_problem.lock() = None;
         }
         self.retire_surplus_master(&masters).await
     }
@@ -294,15 +293,15 @@ impl Maintenance {
         let dial = client.dial().clone();
         match start_master_if_usable(&self.store.config, &pool, dial).await? {
             Ok(node) => {
-                self.logged_problem.lock().clear();
+                *self.store.data_problem.lock() = None;
                 let name = self.name();
                 tracing::info!(name, "this node keeps the data of the store from here on");
                 client.set_own_master(Some(node.clone()));
                 Ok(Some(node))
             }
             Err(why) => {
-                let before = std::mem::replace(&mut *self.logged_problem.lock(), why.clone());
-                if before != why {
+                let before = self.store.data_problem.lock().replace(why.clone());
+                if before.as_ref() != Some(&why) {
                     tracing::error!("this node cannot keep the data of the store: {why}");
                 }
                 Ok(None)

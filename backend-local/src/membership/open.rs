@@ -89,8 +89,13 @@ impl LocalStore {
         };
         drop(running);
         let config = Arc::new(config.clone());
-        let store =
-            LocalStore { route, config, maintenance: Arc::default(), own_entry: Arc::default() };
+        let store = LocalStore {
+            route,
+            config,
+            maintenance: Arc::default(),
+            own_entry: Arc::default(),
+            data_problem: Arc::default(),
+        };
         if store.config.listen.is_some() {
             maintenance::start(&store);
         }

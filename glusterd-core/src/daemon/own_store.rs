@@ -152,6 +152,10 @@ impl OwnStore for StoreMembership {
         self.is_unreached()
     }
 
+    fn data_problem(&self) -> Option<String> {
+        self.data_problem()
+    }
+
     fn rename(&self, node: NodeId) {
         self.rename(&node.to_string());
     }

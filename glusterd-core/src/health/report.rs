@@ -131,6 +131,10 @@ pub enum Symptom {
     },
     /// The node keeps the data of the built-in store, and the leader does not reach it.
     MasterUnreached,
+    /// The node should keep the data of the built-in store, and cannot. `why` names the remedy too.
+    StoreDamaged {
+        why: String,
+    },
     /// The node's files have a volume that cannot be read, and that the pool lacks. `why` names what is wrong in them.
     VolumeUnreadable {
         volume: String,
@@ -154,6 +158,8 @@ pub struct OwnState<'a> {
     pub held: Option<&'a str>,
     /// The leader of the built-in store does not reach it.
     pub is_unreached: bool,
+    /// Why it does not keep the data of the built-in store though it should.
+    pub data_problem: Option<&'a str>,
     pub set_back: &'a BTreeSet<BrickKey>,
     pub without_signer: &'a BTreeSet<BrickKey>,
     /// Volumes of another daemon whose files could not be read at the start, each with the reason.
@@ -179,6 +185,9 @@ pub fn report(own: OwnState<'_>) -> NodeReport {
         why: why.clone(),
     }));
     symptoms.extend(own.is_unreached.then_some(Symptom::MasterUnreached));
+    // A disk that cannot be written is a symptom of its own.
+    let damaged = own.data_problem.filter(|_| own.sample.workdir_trouble.is_none());
+    symptoms.extend(damaged.map(|why| Symptom::StoreDamaged { why: why.to_owned() }));
     let away = own.sample.thin_arbiters_away.iter().cloned();
     symptoms.extend(away.map(|(volume, address)| Symptom::ThinArbiterAway { volume, address }));
     let set_back = own.set_back.iter().filter_map(|key| named(own.view, key));
@@ -306,6 +315,7 @@ mod tests {
             sessions: &[],
             kept: &[],
             is_unreached: false,
+            data_problem: None,
             set_back: &BTreeSet::new(),
             without_signer: &BTreeSet::new(),
             unreadable: &[],

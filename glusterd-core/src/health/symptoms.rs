@@ -62,6 +62,7 @@ pub(super) fn of_symptom(node: &str, symptom: &Symptom) -> Option<Finding> {
             finding("changes-held", Severity::Error, node, reason, remedy)
         }
         Symptom::MasterUnreached => master_unreached(node),
+        Symptom::StoreDamaged { why } => store_damaged(node, why),
         Symptom::VolumeUnreadable { volume, why } => volume_unreadable(node, volume, why),
         Symptom::Other => return None,
     })
@@ -242,6 +243,13 @@ fn master_unreached(node: &str) -> Finding {
         "Open the way from the other nodes to {node}: 'glusterd check' on them names the port that is closed"
     );
     finding("master-unreached", Severity::Warning, node, reason, remedy)
+}
+
+fn store_damaged(node: &str, why: &str) -> Finding {
+    let reason = format!(
+        "{node} cannot use its copy of the built-in store, and does not count for the quorum. It uses the other masters meanwhile"
+    );
+    finding("store-damaged", Severity::Error, node, reason, format!("On {node}: {why}"))
 }
 
 fn workdir_unusable(node: &str, why: &str) -> Finding {

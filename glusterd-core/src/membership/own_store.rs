@@ -146,6 +146,9 @@ pub trait OwnStore: fmt::Debug + Send + Sync + 'static {
     /// Whether this node keeps the store's data, and the leader does not reach it.
     fn is_unreached(&self) -> bool;
 
+    /// Why this node does not keep the store's data though it should, and what can be done, for people.
+    fn data_problem(&self) -> Option<String>;
+
     /// This node has another uuid, under which it comes into other stores.
     fn rename(&self, node: NodeId);
 

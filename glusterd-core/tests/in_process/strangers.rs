@@ -88,6 +88,10 @@ impl OwnStore for HeldStore {
         false
     }
 
+    fn data_problem(&self) -> Option<String> {
+        None
+    }
+
     fn trouble(&self) -> Option<String> {
         None
     }

@@ -124,3 +124,25 @@ fn a_list_of_limits_that_a_power_cut_has_emptied_is_written_again() {
     field.must(3, "volume set v user.a b");
     assert_eq!(sum(1), whole);
 }
+
+#[test]
+fn a_master_whose_store_is_damaged_is_named_until_it_has_another_one() {
+    let field = with_mounted_copies();
+    let writer = Writer::begin(&field.client);
+    let store = "/var/lib/glusterd/coordination/local/store.redb";
+    field.node(3).end("TERM");
+    let damage = format!("head -c 100000 /dev/zero | tr '\\0' x > {store}");
+    assert_eq!(field.node(3).sh(&damage).exit, 0);
+    field.start(3);
+    finds(field.node(1), &["store-damaged"], 2);
+    let remedy = format!("mv {store} {store}.damaged");
+    assert!(field.node(1).sh("glusterd health").out.contains(&remedy));
+    assert_eq!(field.node(3).sh(&remedy).exit, 0);
+    finds(field.node(1), &[], 0);
+    field.await_masters();
+    field.kill(2);
+    field.until("two masters take a change", SETTLE, |field| {
+        field.gluster(1, "volume set v user.a b").exit == 0
+    });
+    writer.end(&field.client);
+}

@@ -21,9 +21,19 @@ impl StoreMembership {
         node.is_some_and(|node| *node.unreached().borrow())
     }
 
+    /// Why this node does not keep the data though it should, with the remedy. The store can be used through the other masters.
+    pub fn data_problem(&self) -> Option<String> {
+        self.0.store.try_lock().ok()?.as_ref()?.data_problem.lock().clone()
+    }
+
     /// Why the store cannot be used; `None` while it can.
     pub fn problem(&self) -> Option<StoreProblem> {
-        let missing = |why: String| Some(StoreProblem { why, is_missing_masters: true });
+        let lacking =
+            self.data_problem().map(|why| format!(". This node's master does not run: {why}"));
+        let missing = |why: String| {
+            let why = why + lacking.as_deref().unwrap_or_default();
+            Some(StoreProblem { why, is_missing_masters: true })
+        };
         let own = |why: String| Some(StoreProblem { why, is_missing_masters: false });
         let dir = &self.0.config.dir;
         let store = self.0.store.try_lock().ok();
