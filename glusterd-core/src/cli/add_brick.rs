@@ -4,7 +4,9 @@
 
 use super::bricks::{PlacedBrick, WantedBricks, overridden, parse_bricks};
 use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus};
-use super::former_bricks::{refuse_former_files, refuse_left_links};
+use super::former_bricks::{
+    refuse_arbiters_as_copies, refuse_former_files, refuse_left_links, refuse_reordered_fragments,
+};
 use super::graphs::VolumeGraphs;
 use super::missing_mounts::{await_stranded_mounts, refuse_mounts_without_server};
 use super::motion::{blame_new, by_node, expect_new, mark_new};
@@ -266,10 +268,12 @@ impl Operation for AddBrick {
         }
         let placed = wanted.place(cx, &found).await?;
         refuse_left_links(&placed)?;
+        refuse_reordered_fragments(&layout, &placed)?;
+        let after = self.after(volume, layout, &placed, cx.view.op_version());
         if raises {
             refuse_former_files(&placed)?;
+            refuse_arbiters_as_copies(&after, &placed)?;
         }
-        let after = self.after(volume, layout, &placed, cx.view.op_version());
         if after.layout.kind != volume.layout.kind {
             VolumeGraphs::new(cx).try_kind(&after).map_err(Refusal::staged)?;
         }

@@ -4,7 +4,7 @@
 
 use super::bricks::{PlacedBrick, WantedBricks, overridden, parse_bricks};
 use super::common::{CommandArgs, STAGING, blamed};
-use super::former_bricks::refuse_partly_empty;
+use super::former_bricks::{refuse_partly_empty, refuse_reordered_fragments};
 use super::motion::by_node;
 use super::set::{of_node, question};
 use crate::model::{
@@ -149,6 +149,7 @@ impl Operation for CreateVolume {
         placed
             .chunks(self.layout.leaf())
             .try_for_each(|set| refuse_partly_empty(&self.layout, set))?;
+        refuse_reordered_fragments(&self.layout, &placed)?;
         self.check_transport(cx, &placed).await?;
         let volume = self.volume(cx, &placed)?;
         // Stock finds this while it builds the volfiles.

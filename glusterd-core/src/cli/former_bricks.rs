@@ -3,8 +3,8 @@
 //! Pure. The nodes say what a folder has (`host/former_files.rs`).
 
 use super::bricks::PlacedBrick;
-use crate::host::{FILES_ARE_CURRENT, FormerContents};
-use crate::model::{Kind, Layout, Refusal};
+use crate::host::{BRICK_ID_FILE, FILES_ARE_CURRENT, FormerContents};
+use crate::model::{Kind, Layout, Refusal, Volume};
 
 /// Refuses bricks for a volume that were emptied with `rm -r *`, with force too.
 pub fn refuse_left_links(bricks: &[PlacedBrick]) -> Result<(), Refusal> {
@@ -31,6 +31,45 @@ pub fn refuse_former_files(copies: &[PlacedBrick]) -> Result<(), Refusal> {
          written since it left: create the file {}/{FILES_ARE_CURRENT} there and repeat the command.",
         brick.path
     )))
+}
+
+/// Refuses `copies` without data that would be full copies in `after`, also if an administrator vouches for them: what he says
+/// of their age may be true of an arbiter too.
+pub fn refuse_arbiters_as_copies(after: &Volume, copies: &[PlacedBrick]) -> Result<(), Refusal> {
+    let is_full_copy = |new: &PlacedBrick| {
+        let at = after.bricks.iter().position(|it| it.node == new.node && it.path == new.spec.path);
+        at.is_some_and(|at| !after.layout.is_arbiter(at))
+    };
+    let found = copies.iter().find(|it| it.checked.is_vouched_without_data && is_full_copy(it));
+    let Some(PlacedBrick { spec, .. }) = found else { return Ok(()) };
+    Err(Refusal::staged(format!(
+        "{spec} seems to have only empty files, like an arbiter. As a full copy it would give clients empty files. Take an empty folder."
+    )))
+}
+
+/// Refuses whole sets of a dispersed volume in which a brick has the fragments of another place, with force too: clients would put
+/// them together wrongly, without an error. Bricks that have never run under this daemon do not say.
+pub fn refuse_reordered_fragments(layout: &Layout, sets: &[PlacedBrick]) -> Result<(), Refusal> {
+    if layout.kind != Kind::Disperse {
+        return Ok(());
+    }
+    let with_data =
+        sets.iter().enumerate().filter(|(_, it)| it.checked.contents == FormerContents::Data);
+    for (at, PlacedBrick { spec, checked, .. }) in with_data {
+        // Bricks are numbered set by set, and one that replaces another keeps its number.
+        let (now, was) = (at % layout.leaf(), checked.former_number.map(|it| it % layout.leaf()));
+        if let Some(was) = was.filter(|was| *was != now) {
+            return Err(Refusal::staged(format!(
+                "{spec} holds files from its time as brick {} of a set, and is named as brick {}. Clients would read wrong data. Name \
+                 the bricks in their former order and number, or take empty folders. If its files were put there from the right \
+                 brick: remove {}/{BRICK_ID_FILE} there and repeat the command.",
+                was + 1,
+                now + 1,
+                spec.path
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Refuses a new volume's `set` of copies or fragments unless all or none hold files of their time as a brick, with force too.

@@ -8,7 +8,7 @@
 
 use super::bricks::{PlacedBrick, WantedBricks};
 use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, blamed, handler_volume};
-use super::former_bricks::{refuse_former_files, refuse_left_links};
+use super::former_bricks::{refuse_arbiters_as_copies, refuse_former_files, refuse_left_links};
 use super::hosts::{HostTable, find_brick};
 use super::last_copy::{
     refuse_last_copies, refuse_lost_quorum, refuse_needed_fragments, set_of, status_of_sets,
@@ -234,10 +234,12 @@ impl ReplaceBrick {
             let text = format!("The file system of brick {} is not mounted. {why}", old.spec());
             return Err(Refusal::handler(text));
         }
+        let after = self.after(volume, at, &placed);
         if volume.layout.kind == Kind::Replicate {
             refuse_left_links(std::slice::from_ref(&placed))?;
             if !self.resets() {
                 refuse_former_files(std::slice::from_ref(&placed))?;
+                refuse_arbiters_as_copies(&after, std::slice::from_ref(&placed))?;
             }
         }
         let status = status_of_sets(cx, volume, &[at]).await?;
@@ -248,7 +250,6 @@ impl ReplaceBrick {
         if placed.node != old.node {
             refuse_mounts_of_old_brick(cx, volume, old).await?;
         }
-        let after = self.after(volume, at, &placed);
         self.mark(cx, &after, old, placed).await?;
         let new_bricks = Some(JoiningBricks { volume: after.clone(), positions: [at].into() });
         Ok(Some(Commit { new_bricks, ..Commit::next_version(after) }))

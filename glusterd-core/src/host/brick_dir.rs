@@ -7,7 +7,8 @@
 use super::dirs::WORK_DEFAULT;
 use super::files;
 use super::former_files::{
-    FormerContents, forget_fragment_versions, forget_vouching, former_contents,
+    FormerContents, forget_fragment_versions, forget_vouching, former_contents, former_number,
+    may_have_data,
 };
 use super::fs::{BrickFs, RealFs};
 use crate::model::SHARED_STORAGE;
@@ -57,6 +58,12 @@ pub struct BrickPlace {
     pub former_file: Option<String>,
     #[serde(default)]
     pub contents: FormerContents,
+    /// An administrator vouches for its files, and none with data was found among them.
+    #[serde(default)]
+    pub is_vouched_without_data: bool,
+    /// The N of the brick id `VOLUME-client-N` under which it has run last.
+    #[serde(default)]
+    pub former_number: Option<usize>,
     /// The node cannot tell by itself that the brick's host name leads to it from elsewhere.
     #[serde(default)]
     pub is_host_in_doubt: bool,
@@ -96,6 +103,7 @@ pub enum VolumeIdCheck {
 pub(super) fn place(path: &str) -> io::Result<BrickPlace> {
     let root = mount_root(&RealFs, path)?;
     let (contents, former_file) = former_contents(path)?;
+    let is_vouched = contents == FormerContents::Data && former_file.is_none();
     Ok(BrickPlace {
         real_path: files::real_path(path)?,
         mount_dir: mount_dir(path, &root),
@@ -103,6 +111,8 @@ pub(super) fn place(path: &str) -> io::Result<BrickPlace> {
         warning: None,
         former_file,
         contents,
+        is_vouched_without_data: is_vouched && !may_have_data(path),
+        former_number: former_number(path),
         is_host_in_doubt: false,
     })
 }

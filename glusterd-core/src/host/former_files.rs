@@ -14,6 +14,7 @@ pub const FILES_ARE_CURRENT: &str = ".glusterfs-files-are-current";
 
 /// Says which brick a folder was when it ran last. Below a brick's root, where clients do not see it and no healing copies it.
 pub const BRICK_ID_FILE: &str = ".glusterfs/brick_id";
+pub const BRICK_ID_BYTES_MAX: u64 = 8 << 10;
 
 /// A folder that was filled by hand may hold any number of files without an id.
 const ENTRIES_MAX: usize = 1000;
@@ -44,6 +45,12 @@ pub(super) fn former_contents(brick: &str) -> io::Result<(FormerContents, Option
     })
 }
 
+/// The N of the id `VOLUME-client-N` under which the folder has run last, if it has noted one.
+pub(super) fn former_number(brick: &str) -> Option<usize> {
+    let note = super::files::read(&format!("{brick}/{BRICK_ID_FILE}"), BRICK_ID_BYTES_MAX).ok()?;
+    String::from_utf8_lossy(&note).split(' ').nth(1)?.rsplit_once("-client-")?.1.parse().ok()
+}
+
 /// Each file has a hard link `.glusterfs/XX/YY/GFID`; folders have symbolic ones. Looks into up to [`ENTRIES_MAX`] folders `YY`.
 fn has_links(brick: &str) -> bool {
     let entries = |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten();
@@ -53,7 +60,7 @@ fn has_links(brick: &str) -> bool {
 }
 
 /// Looks at up to [`ENTRIES_MAX`] entries, the deepest first, and follows no link.
-fn may_have_data(brick: &str) -> bool {
+pub(super) fn may_have_data(brick: &str) -> bool {
     let mut folders = vec![Path::new(brick).to_owned()];
     let (mut seen, mut has_empty_file) = (0, false);
     while let Some(folder) = folders.pop() {

@@ -40,7 +40,7 @@ pub use dirs::{Dirs, LOG_DEFAULT, RUN_DEFAULT, SHARED_STORAGE_BRICK, STORE_FOLDE
 pub use event::{OperatorEvent, ServiceName};
 pub use files::{is_roots_alone, make_folder_of_root};
 pub use filters::VolfileFilters;
-pub use former_files::{BRICK_ID_FILE, FILES_ARE_CURRENT, FormerContents};
+pub use former_files::{BRICK_ID_BYTES_MAX, BRICK_ID_FILE, FILES_ARE_CURRENT, FormerContents};
 pub use fs::BrickFs;
 pub use fs_detail::FsDetail;
 pub use heal_index::FragmentVersions;

@@ -5,15 +5,18 @@
 
 use super::folder_history::FolderHistory;
 use super::supervisor::Supervisor;
-use crate::host::{BRICK_ID_FILE, Host, reason};
+use crate::host::{BRICK_ID_BYTES_MAX, BRICK_ID_FILE, Host, reason};
 use crate::model::{Brick, Kind, Volume};
 use std::io;
 use std::sync::Arc;
 
-const BRICK_ID_BYTES_MAX: u64 = 8 << 10;
-
 fn brick_id_file(brick: &Brick) -> String {
     format!("{}/{BRICK_ID_FILE}", brick.path)
+}
+
+fn is_arbiter(volume: &Volume, brick: &Brick) -> bool {
+    let at = volume.bricks.iter().position(|it| it.id == brick.id);
+    at.is_some_and(|at| volume.layout.is_arbiter(at))
 }
 
 /// `folder`: [`Host::folder_identity`] of the brick's root.
@@ -112,6 +115,10 @@ impl Supervisor {
         // 'rm -r *' leaves every file below .glusterfs, where healing finds it and takes it for up to date.
         let keep = match self.host.file_of_volume(path, None).await {
             Ok(None) => "The files are still in its folder .glusterfs".to_owned(),
+            _ if volume.layout.arbiter > 0 && !is_arbiter(volume, brick) => format!(
+                "Never keep the files of an arbiter here: they have no data. If others are meant to be here: rm {}",
+                brick_id_file(brick)
+            ),
             _ => format!("If the files are meant to be here: rm {}", brick_id_file(brick)),
         };
         Err(format!(

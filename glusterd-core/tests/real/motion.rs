@@ -568,6 +568,43 @@ fn a_former_arbiter_becomes_no_full_copy_of_a_new_volume() {
     field.must(1, "volume start v");
     let read = field.client.sh("mount -t glusterfs node1:/v /mnt/m && cat /mnt/m/probe");
     assert_eq!(read.out, "x\n");
+
+    // Nor of the same volume, though nothing was written since it left.
+    field.must(1, "volume remove-brick v replica 2 node3:/srv/b/v force");
+    assert_eq!(field.node(3).sh("touch /srv/b/v/.glusterfs-files-are-current").exit, 0);
+    for command in [
+        "add-brick v replica 3 node3:/srv/b/v",
+        "replace-brick v node2:/srv/b/v node3:/srv/b/v commit",
+    ] {
+        let told = field.gluster(1, &format!("volume {command} force"));
+        assert!(told.err.contains("node3:/srv/b/v seems to have only empty files"), "{told:?}");
+    }
+    field.must(1, "volume add-brick v replica 3 arbiter 1 node3:/srv/b/v force");
+}
+
+/// Stock takes the bricks, and clients read wrong bytes without an error.
+#[test]
+fn fragments_come_back_in_their_former_order_alone() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    let create = |name: &str, bricks: &str| {
+        format!("volume create {name} disperse 3 redundancy 1 {bricks} force")
+    };
+    field.must(1, &create("v", "node{1,2,3}:/srv/b/v"));
+    field.must(1, "volume start v");
+    field.mount("v");
+    assert_eq!(field.client.sh("umount /mnt/m").exit, 0);
+    field.must(1, "volume stop v");
+    field.must(1, "volume delete v");
+    field.must(1, &create("w", "node{1,2,3}:/srv/b/w"));
+    let reordered = "node{2,1,3}:/srv/b/v";
+    for command in [create("v", reordered), format!("volume add-brick w {reordered} force")] {
+        let told = field.gluster(1, &command);
+        assert!(told.err.contains("as brick 2 of a set, and is named as brick 1"), "{told:?}");
+    }
+    field.must(1, &create("v", "node{1,2,3}:/srv/b/v"));
+    field.must(1, "volume start v");
+    let read = field.client.sh("mount -t glusterfs node1:/v /mnt/m && cat /mnt/m/probe");
+    assert_eq!(read.out, "x\n");
 }
 
 /// The mount notices at its next keepalive, up to 20 seconds later, that another daemon has the address.
