@@ -65,7 +65,8 @@ pub(super) fn may_have_data(brick: &str) -> bool {
     let (mut seen, mut has_empty_file) = (0, false);
     while let Some(folder) = folders.pop() {
         let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-        for entry in entries.filter(|entry| !is_of_glusterfs(&entry.file_name())) {
+        let is_of_volume = |name: &OsStr| !is_of_glusterfs(name) && name != FILES_ARE_CURRENT;
+        for entry in entries.filter(|entry| is_of_volume(&entry.file_name())) {
             match entry.metadata() {
                 Ok(about) if about.is_dir() => folders.push(entry.path()),
                 Ok(about) if about.is_file() && about.len() > 0 => return true,

@@ -44,6 +44,7 @@ pub(super) fn path_of(brick: &str, gfid: Uuid) -> String {
 /// # Errors
 /// None was found, and not all that wait to be healed could be looked at.
 pub(super) fn unhealed_file(brick: &str, ids: &[String]) -> io::Result<Option<Uuid>> {
+    let mut none_found = Ok(None);
     for (examined, gfid) in indexed(brick)?.enumerate() {
         if examined == EXAMINED_MAX {
             let why = format!("more than {EXAMINED_MAX} files wait to be healed");
@@ -52,11 +53,13 @@ pub(super) fn unhealed_file(brick: &str, ids: &[String]) -> io::Result<Option<Uu
         let gfid = gfid?;
         // A new copy is marked as lacking everything, also if there is nothing.
         let is_empty = gfid == ROOT && matches!(file_of_volume(brick, None), Ok(None));
-        if !is_empty && have_all_missed(&path_of(brick, gfid), ids)? {
-            return Ok(Some(gfid));
+        match have_all_missed(&path_of(brick, gfid), ids) {
+            Ok(true) if !is_empty => return Ok(Some(gfid)),
+            Ok(_) => {}
+            Err(error) => none_found = Err(error),
         }
     }
-    Ok(None)
+    none_found
 }
 
 fn have_all_missed(path: &str, ids: &[String]) -> io::Result<bool> {
@@ -102,5 +105,34 @@ fn read_attribute(path: &str, name: &str, value: &mut [u8]) -> Result<usize, Err
     match rustix::fs::lgetxattr(path, "trusted.gfid", &mut [0u8; 16][..]) {
         Ok(_) => rustix::fs::lgetxattr(path, name, value),
         Err(_) => rustix::fs::getxattr(path, name, value),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::path::Path;
+
+    #[test]
+    fn an_entry_that_cannot_be_examined_hides_no_other() {
+        let dir = tempfile::tempdir().unwrap();
+        let (brick, ids) = (dir.path().to_str().unwrap(), ["v-client-1".to_owned()]);
+        std::fs::create_dir_all(dir.path().join(INDEX)).unwrap();
+        let enter = |gfid: Uuid| {
+            std::fs::write(format!("{brick}/{INDEX}/{gfid}"), "").unwrap();
+            let path = path_of(brick, gfid);
+            std::fs::create_dir_all(Path::new(&path).parent().unwrap()).unwrap();
+            path
+        };
+        for path in (2..50).map(Uuid::from_u128).map(enter) {
+            std::os::unix::fs::symlink(&path, &path).unwrap();
+        }
+        assert!(unhealed_file(brick, &ids).is_err());
+
+        let (unhealed, flags) = (Uuid::from_u128(99), rustix::fs::XattrFlags::empty());
+        let path = enter(unhealed);
+        std::fs::write(&path, "").unwrap();
+        rustix::fs::setxattr(&path, "trusted.afr.v-client-1", &[1; 12], flags).unwrap();
+        assert_eq!(unhealed_file(brick, &ids).unwrap(), Some(unhealed));
     }
 }
