@@ -130,7 +130,7 @@ fn open_shared_storage(settings: &Settings) -> Option<String> {
     let is_there = settings.workdir.join("vols").join(SHARED_STORAGE).exists();
     (is_there && brick.permissions().mode() & ENTERED_BY_EVERYBODY != 0).then(|| {
         "every user of a node can read the login of the shared storage in its mount, and become root with it: \
-         'chmod 700 /run/gluster/shared_storage' on one node"
+         'chmod 700 /run/gluster/shared_storage' on one node. For NFS-Ganesha's rpc.statd: 'chgrp rpcuser' and 'chmod 710'"
             .to_owned()
     })
 }

@@ -21,6 +21,8 @@ const HA_SCRIPT: &str = "ganesha-ha.sh";
 /// A call to a running daemon, or the start of one.
 const STEP_BOUND: Duration = Duration::from_secs(60);
 const SERVICE: &str = "nfs-ganesha";
+/// To which [`HA_SCRIPT`] gives the state of `rpc.statd`.
+const STATD_GROUP: &str = "rpcuser";
 
 impl LocalNode {
     pub(super) async fn step_ganesha(&self, step: &GaneshaStep) -> Result<(), Refusal> {
@@ -48,6 +50,7 @@ impl LocalNode {
             }
             GaneshaStep::Service { on } => self.switch_ganesha(*on).await,
             GaneshaStep::Cluster { on: true } => {
+                self.let_statd_in().await;
                 let failed = "Failed to set up HA config for NFS-Ganesha. Please check the log file for details";
                 self.script(HA_SCRIPT, &["setup", SHARED], failed).await
             }
@@ -69,6 +72,19 @@ impl LocalNode {
                     None => Ok(()),
                 }
             }
+        }
+    }
+
+    /// The script puts the state of `rpc.statd` on the shared storage, whose root is closed to users. Where the script's group for it
+    /// does not exist, that state stays root's, and `rpc.statd` runs as root.
+    async fn let_statd_in(&self) {
+        let root = format!("{SHARED}/..");
+        let run = async |program: &str, change: &str| {
+            let command = Command::new(program).args([change, &root]);
+            self.host.run(&command, STEP_BOUND).await.is_ok_and(Exit::is_success)
+        };
+        if !(run("/bin/chgrp", STATD_GROUP).await && run("/bin/chmod", "g+x").await) {
+            tracing::info!("the shared storage is not opened to the group {STATD_GROUP}");
         }
     }
 

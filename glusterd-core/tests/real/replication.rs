@@ -204,7 +204,10 @@ fn nfs_ganesha_gets_and_loses_exports_by_its_scripts() {
     }
     field.must(1, "volume create v replica 2 node1:/srv/b/v node2:/srv/b/v force");
     field.must(1, "volume start v");
+    let closed = "chmod 700 /run/gluster/shared_storage && echo rpcuser:x:29: > /run/group && mount --bind /run/group /etc/group";
+    must(field.node(1), closed);
     field.must(1, "nfs-ganesha enable");
+    assert_eq!(field.node(1).sh("stat -c '%a %g' /run/gluster/shared_storage").out, "710 29\n");
     let service =
         ["ganesha-ha.sh --setup-ganesha-conf-files DIR yes", "systemctl start nfs-ganesha"];
     calls(1, &[&service[..], &["ganesha-ha.sh setup DIR"]].concat());
