@@ -196,6 +196,10 @@ impl Supervisor {
         let dirs = self.host.dirs();
         let cx = LaunchContext { settings: &self.settings, dirs, view };
         let socket = brick::free_socket(dirs, volume, brick, &self.bricks.lock());
+        // A process that has ended keeps its socket for as long as one of its threads waits for a disk, and the new one would not start.
+        if !(brick::multiplexed(view) && self.is_socket_of_former_process(&socket).await) {
+            self.unlink(&socket).await;
+        }
         let make = |port| brick::command(cx, volume, brick, (&socket, port));
         let (process, port) = self.launch_on_port(make, pid_file).await?;
         Ok(Running { pid: process.pid, port, socket, is_multiplexing: brick::multiplexed(view) })

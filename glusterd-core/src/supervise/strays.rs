@@ -95,6 +95,16 @@ impl Supervisor {
         self.first_pid_files.get_or_init(|| self.pid_files()).await
     }
 
+    /// Whether a live process from before this daemon listens there. A shared one keeps the socket of the brick that it was started for.
+    pub(super) async fn is_socket_of_former_process(&self, socket: &str) -> bool {
+        for (_, pid_file) in self.first_pid_files().await {
+            if self.running_of(pid_file, socket.to_owned()).await.is_some() {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Two processes on one folder share no locks.
     ///
     /// # Errors

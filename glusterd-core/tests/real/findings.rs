@@ -11,6 +11,10 @@ use super::service::{configure, own_settings};
 use nix::sched::{CloneFlags, setns};
 use serde_json::Value;
 
+/// Puts an empty file system in the place of a brick's disk.
+const EXCHANGE: &str =
+    "umount -l /srv/b/disk && mount -t tmpfs tmpfs /srv/b/disk && mkdir /srv/b/disk/v";
+
 /// A daemon whose clock is as many seconds off as stand in `/run/off`.
 pub const WITH_OWN_CLOCK: &str = "echo +0 > /run/off; \
     LD_PRELOAD=$(ls /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME_TIMESTAMP_FILE=/run/off FAKETIME_NO_CACHE=1 \
@@ -90,31 +94,50 @@ fn a_disk_that_does_not_answer_is_exchanged() {
     let told = sandbox.sh("glusterd health").out;
     assert!(told.contains(&format!("'gluster {remedy}'")), "{told}");
     sandbox.must(remedy);
-    let exchange =
-        "umount -l /srv/b/disk && mount -t tmpfs tmpfs /srv/b/disk && mkdir /srv/b/disk/v";
-    assert_eq!(sandbox.sh(exchange).exit, 0);
+    assert_eq!(sandbox.sh(EXCHANGE).exit, 0);
     let brick = "node1:/srv/b/disk/v";
     sandbox.must(&format!("volume reset-brick v {brick} {brick} commit force"));
     finds(&sandbox, &[], 0);
 }
 
-#[test]
-fn a_frozen_disk_is_named_until_it_is_thawed() {
-    /// A file system that stays frozen keeps its loop device and its writers beyond the sandbox.
-    struct Thaw<'a>(&'a Sandbox);
-    impl Drop for Thaw<'_> {
-        fn drop(&mut self) {
-            self.0.sh("fsfreeze --unfreeze /srv/b/disk");
-        }
+/// A file system that stays frozen keeps its loop device and its writers beyond the sandbox.
+struct Thaw<'a>(&'a Sandbox);
+
+impl Drop for Thaw<'_> {
+    fn drop(&mut self) {
+        self.0.sh("fsfreeze --unfreeze /mnt/m");
     }
-    let sandbox = Sandbox::started(Kind::Ours);
-    let disk = "cd /srv/b && truncate -s 320M image && mkfs.xfs -q image && mkdir disk && mount -o loop image disk";
+}
+
+/// The first brick of `v` has a file system of its own, which is also mounted at `/mnt/m`, and frozen.
+fn freeze_a_brick(sandbox: &Sandbox) -> Thaw<'_> {
+    let disk = "cd /srv/b && truncate -s 320M image && mkfs.xfs -q image && mkdir disk && mount -o loop image disk && mount --bind disk /mnt/m";
     assert_eq!(sandbox.sh(disk).exit, 0);
     sandbox.must("volume create v replica 2 node1:/srv/b/disk/v node1:/srv/b/v force");
     sandbox.must("volume set v storage.health-check-interval 1");
     sandbox.must("volume start v");
-    let thaw = Thaw(&sandbox);
-    assert_eq!(sandbox.sh("fsfreeze --freeze /srv/b/disk").exit, 0);
+    let thaw = Thaw(sandbox);
+    assert_eq!(sandbox.sh("fsfreeze --freeze /mnt/m").exit, 0);
+    thaw
+}
+
+#[test]
+fn a_disk_is_exchanged_while_threads_of_the_former_process_wait_for_it() {
+    let sandbox = Sandbox::started(Kind::Ours);
+    let _thaw = freeze_a_brick(&sandbox);
+    sandbox.until("a thread waits", SETTLE, |it| {
+        it.sh("ps -eLo stat,comm | grep -q '^D.*glfs_posixhc'").exit == 0
+    });
+    let brick = "node1:/srv/b/disk/v";
+    sandbox.must(&format!("volume reset-brick v {brick} start"));
+    assert_eq!(sandbox.sh(EXCHANGE).exit, 0);
+    sandbox.must(&format!("volume reset-brick v {brick} {brick} commit force"));
+}
+
+#[test]
+fn a_frozen_disk_is_named_until_it_is_thawed() {
+    let sandbox = Sandbox::started(Kind::Ours);
+    let thaw = freeze_a_brick(&sandbox);
     finds(&sandbox, &["brick-stalled"], 2);
     let told = sandbox.sh("glusterd health").out;
     assert!(told.contains("node1:/srv/b/disk/v") && !told.contains("node1:/srv/b/v"), "{told}");
