@@ -306,7 +306,7 @@ impl dyn Host {
         }
     }
 
-    /// The same, and empty too if the file cannot be read. Nothing that protects data may go by it.
+    /// The same, and empty too if the file cannot be read. The caller cannot tell that from a file that is not there.
     pub async fn text_of(&self, path: &str, bytes_max: u64) -> String {
         self.text_if_there(path, bytes_max).await.unwrap_or_default()
     }
