@@ -36,11 +36,11 @@ const USAGE: &str = "usage";
 const MOUNT_CLIENT: &str = "-5";
 const CRAWL_CLIENT: &str = "-100";
 
-/// Ends the crawl whose number stands in the file, if it still is one.
-const END: &str = r#"p=$(cat "$0" 2>/dev/null) && [ "$p" -gt 1 ] && [ "$(cat /proc/$p/comm)" = find ] && kill -9 "$p"; rm -f "$0""#;
+/// Ends the crawl whose number stands in the file. The file outlasts the crawl and boots, so the process has to name it in its environment.
+const END: &str = r#"p=$(cat "$0" 2>/dev/null) && [ "$p" -gt 1 ] && grep -qzxF "QUOTA_CRAWL=$0" /proc/$p/environ && kill -9 "$p"; rm -f "$0""#;
 
 /// From inside the mount, which ends with its last user: this shell turned into `find`.
-const CRAWL: &str = r#"cd "$0" || exit 1; echo $$ >"$1"; /bin/umount -l "$0"; rmdir "$0" "${0%/*}"; shift; exec /usr/bin/find . -exec "$@" {} ';'"#;
+const CRAWL: &str = r#"cd "$0" || exit 1; echo $$ >"$1"; export QUOTA_CRAWL="$1"; /bin/umount -l "$0"; rmdir "$0" "${0%/*}"; shift; exec /usr/bin/find . -exec "$@" {} ';'"#;
 
 /// The attribute: both numbers big-endian.
 fn limit_bytes(hard: i64, soft: i64) -> [u8; 16] {
@@ -338,6 +338,24 @@ async fn crawl_brick(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_crawls_pid_file_ends_no_other_process() {
+        let folder = tempfile::tempdir().unwrap();
+        let (pid_file, stranger) = (folder.path().join("pid"), folder.path().join("find"));
+        std::os::unix::fs::symlink("/bin/sleep", &stranger).unwrap();
+        let is_ended = |crawl_of: &std::path::Path| {
+            let mut sleeper = std::process::Command::new(&stranger);
+            let mut child = sleeper.arg("60").env("QUOTA_CRAWL", crawl_of).spawn().unwrap();
+            std::fs::write(&pid_file, child.id().to_string()).unwrap();
+            std::process::Command::new("/bin/sh").args(["-c", END]).arg(&pid_file).status().unwrap();
+            let pid = rustix::process::Pid::from_child(&child);
+            rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
+            std::os::unix::process::ExitStatusExt::signal(&child.wait().unwrap()) == Some(9)
+        };
+        assert!(is_ended(&pid_file));
+        assert!(!is_ended(&folder.path().join("other")));
+    }
 
     #[test]
     fn attributes_hold_both_limits() {
