@@ -70,6 +70,12 @@ fn member(view: &View, name: &str) -> Option<NodeId> {
 fn plan(view: &View, old: &str, new: &str) -> Result<ReplacementPlan, Refusal> {
     let no = |text: String| Err(Refusal::staged(text));
 
+    if let Some(name) = [old, new].into_iter().find(|name| view.peers_called(name).count() > 1) {
+        return no(format!(
+            "Several members are called {name}, as 'gluster pool list' shows. Move the bricks of the one that is to go with \
+             'gluster volume replace-brick', then 'gluster peer detach UUID force'"
+        ));
+    }
     let (from, to) = (member(view, old), member(view, new));
     let Some(from) = from else {
         return match to {
@@ -199,6 +205,15 @@ mod tests {
         let arbiter =
             Layout { kind: Kind::Replicate, replica: 2, arbiter: 1, ..Layout::DISTRIBUTE };
         check("other", "new", Some(arbiter), Ok(&all));
+    }
+
+    #[test]
+    fn no_member_is_picked_of_two_that_have_one_name() {
+        let mut view = with_other(view(vec![]));
+        let id = NodeId(uuid::Uuid::from_u128(3));
+        let twin = Peer { id, hostnames: vec!["other".to_owned()], state: PeerState::Befriended };
+        Arc::make_mut(&mut view.peers).insert(id, twin);
+        assert!(plan(&view, "other", "new").unwrap_err().text.starts_with("Several members"));
     }
 
     /// Snapshots are of no use on a dead node, but files are to have all their copies again.
