@@ -1,12 +1,14 @@
-//! Bricks whose process has ended, or that have left it.
+//! Bricks whose process has ended, or that have left it, and those that somebody starts by hand.
 
+use super::brick::adopted;
 use super::ports::PortEvent;
-use super::record::{BrickRecord, Running, State};
+use super::record::{BrickRecord, BrickRetry, Running, State};
 use super::supervisor::Supervisor;
 use crate::host::OperatorEvent;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use tokio::sync::broadcast::error::RecvError;
+use tokio::time::Instant;
 
 const PID_FILE_BYTES_MAX: u64 = 64;
 
@@ -47,7 +49,7 @@ impl Supervisor {
         }
     }
 
-    /// Follows sign-outs until the supervisor is gone.
+    /// Follows sign-ins and sign-outs until the supervisor is gone.
     pub(super) async fn follow_ports(supervisor: Weak<Supervisor>) {
         let Some(mut events) = supervisor.upgrade().map(|supervisor| supervisor.ports.events())
         else {
@@ -58,11 +60,36 @@ impl Supervisor {
             let Some(supervisor) = supervisor.upgrade() else { return };
             match event {
                 Ok(PortEvent::SignedOut { name, port }) => supervisor.signed_out(&name, port).await,
-                Ok(PortEvent::SignedIn { .. }) => {}
+                Ok(PortEvent::SignedIn { name, .. }) => supervisor.signed_in(&name).await,
                 // The end of a process is seen anyway; only detached bricks could be missed.
                 Err(RecvError::Lagged(missed)) => tracing::warn!(missed, "sign-outs were missed"),
                 Err(RecvError::Closed) => return,
             }
+        }
+    }
+
+    /// A dead brick that somebody has started by hand is due for another try, which adopts its process. One that `reset-brick` has stopped
+    /// is not: the try would start it if that process has ended by then.
+    async fn signed_in(&self, name: &str) {
+        let dead = {
+            let bricks = self.bricks.lock();
+            let mut dead =
+                bricks.iter().filter(|(_, it)| it.state == State::Dead && !it.is_retired);
+            dead.find(|(key, _)| key.path == name)
+                .map(|(key, it)| (key.clone(), it.pid_file.clone()))
+        };
+        let Some((key, pid_file)) = dead else { return };
+        // The sign-in may be that of a process which has been killed since.
+        let process = self.host.process_of(&pid_file).await;
+        if process
+            .is_some_and(|it| it.option("--brick-name") == Some(name) && adopted(&it).is_some())
+        {
+            let retry = BrickRetry { failures: 0, again: Instant::now(), why: String::new() };
+            self.change_brick(&key, |record| {
+                if record.state == State::Dead {
+                    record.retry = Some(retry);
+                }
+            });
         }
     }
 

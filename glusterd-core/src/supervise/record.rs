@@ -77,7 +77,7 @@ pub struct BrickRecord {
     /// The last start of the volume that was acted on.
     pub epoch: u64,
     pub state: State,
-    /// Of one that has not come up under this start.
+    /// Of one that has not come up under this start, or whose process is to be adopted.
     pub retry: Option<BrickRetry>,
     /// `reset-brick` has stopped it since that start: an administrator gives up what only this brick has.
     pub is_retired: bool,

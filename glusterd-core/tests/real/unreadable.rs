@@ -35,9 +35,15 @@ fn a_stop_ends_bricks_that_have_lost_their_mark_or_were_started_by_hand() {
     writer.end(&field.client);
 
     let end = "cp /proc/$(pgrep -x glusterfsd)/cmdline /run/words && pkill -KILL -x glusterfsd";
-    assert_eq!(by_hand.sh(end).exit, 0);
-    by_hand.until("the brick is down", SETTLE, |it| !is_online(it, "v node2:/srv/b/v"));
-    assert_eq!(by_hand.sh("xargs -0 env < /run/words > /dev/null 2>&1").exit, 0);
+    let restart = || {
+        assert_eq!(by_hand.sh(end).exit, 0);
+        by_hand.until("the brick is down", SETTLE, |it| !is_online(it, "v node2:/srv/b/v"));
+        assert_eq!(by_hand.sh("xargs -0 env < /run/words > /dev/null 2>&1").exit, 0);
+    };
+    restart();
+    by_hand.until("the brick is adopted", SETTLE, |it| is_online(it, "v node2:/srv/b/v"));
+    // The stop mostly comes before the adoption.
+    restart();
     field.must(1, "volume stop v");
     field.all().for_each(|node| assert_eq!(brick_processes(field.node(node)), "", "node{node}"));
 }
