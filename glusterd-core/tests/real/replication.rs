@@ -147,6 +147,14 @@ fn a_session_is_run_by_the_api() {
         workers[0]["status"] == "Active" && workers[0]["failures"] == 0
     });
     assert_eq!(["pause", "resume", "stop"].map(switch), ["Paused", "Started", "Stopped"]);
+
+    // Workers note their progress under the id that the secondary has now.
+    for command in ["stop sv", "delete sv", "create sv node2:/srv/b/new", "start sv"] {
+        field.must(2, &format!("volume {command}"));
+    }
+    assert_eq!(["start", "stop"].map(switch), ["Started", "Stopped"]);
+    let id = must(field.node(2), "sed -n 's/^volume-id=//p' /var/lib/glusterd/vols/sv/info");
+    assert!(node.read("/var/lib/glusterd/vols/gv/info").contains(id.trim()));
     assert_eq!(switch("delete"), Value::Null);
 }
 

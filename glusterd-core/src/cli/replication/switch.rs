@@ -1,11 +1,12 @@
 //! `start`, `stop`, `pause` and `resume` of a session.
 
 use super::{NamedSession, changed, known, put_workdir};
-use crate::model::{NodeId, Refusal, ReplicationSession, ReplicationState, Volume};
-use crate::ops::{Access, Commit, Operation, PlanContext, ProbeSync};
+use crate::model::{NodeId, Refusal, ReplicationSession, ReplicationState, Volume, VolumeId};
+use crate::ops::{Access, Commit, FindRemoteVolume, Operation, PlanContext, ProbeSync};
 use crate::rpc::Dict;
 use crate::store::{Edit, View};
 use async_trait::async_trait;
+use futures_util::future::join;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SessionAction {
@@ -114,6 +115,16 @@ pub(super) async fn why_by_tar(
     Some(why)
 }
 
+/// The id of the secondary volume, if that was created anew. Workers note their progress under the id that they find there, and
+/// `reset-sync-time` has to find it. A site that does not answer keeps no session from starting.
+async fn new_remote_id(cx: &PlanContext<'_>, session: &ReplicationSession) -> Option<VolumeId> {
+    let secondary = &session.secondary;
+    let asked =
+        FindRemoteVolume { host: secondary.host.clone(), volume: secondary.volume.to_string() };
+    let found = cx.ask_here(asked).await.ok()?;
+    VolumeId::parse(&found).filter(|id| *id != session.remote_id)
+}
+
 #[async_trait]
 impl Operation for SwitchSession {
     fn access(&self) -> Access {
@@ -140,14 +151,21 @@ impl Operation for SwitchSession {
         let Some(state) = self.after(session.state) else {
             return Ok(Some(Commit::note(NOT_SET_UP)));
         };
-        let by_tar = is_start && why_by_tar(cx, session).await.is_some();
-        let after = changed(volume, session.number, |session| {
+        // Side by side, since each may wait for a site that is away.
+        let (by_tar, new_id) = match is_start {
+            true => join(why_by_tar(cx, session), new_remote_id(cx, session)).await,
+            false => (None, None),
+        };
+        let mut after = changed(volume, session.number, |session| {
             session.state = state;
+            session.remote_id = new_id.unwrap_or(session.remote_id);
             session.starts += u64::from(state == ReplicationState::Started);
-            if by_tar {
+            if by_tar.is_some() {
                 session.set(BY_TAR.0, Some(BY_TAR.1));
             }
         });
+        // The id is part of the volume's `info`, whose checksum stock's daemon compares at equal versions.
+        after.version += u32::from(new_id.is_some());
         // Monitors that do not come up leave it as it was, unless they are to be tried again and again.
         let back = changed(&after, session.number, |after| after.state = session.state);
         let takes_back = is_start && !self.force;
