@@ -163,10 +163,10 @@ pub fn refuse_while_replicating(volume: &Volume) -> Result<(), Refusal> {
 /// Options by which bricks tell workers what has changed.
 const NEEDED: [&str; 2] = ["changelog.changelog", "geo-replication.indexing"];
 
-/// What a reset of all options takes away and workers need stays.
+/// What workers need stays when a reset of all options, or the restore of a snapshot, would take it away.
 pub fn keep_hearing(before: &Volume, after: &mut Volume) {
     for key in NEEDED.into_iter().filter(|_| !before.sessions.is_empty()) {
-        if let Some(value) = before.options.value(key).filter(|_| !after.options.contains(key)) {
+        if let Some(value) = before.options.value(key).filter(|_| !after.options.is_on(key)) {
             after.options.set(key, value);
         }
     }

@@ -7,6 +7,7 @@ use super::find;
 use super::taking::{BrickRefusals, NewBricks, Writers, plan, take};
 use crate::cli::common::{PRE_VALIDATION, all_done, holders};
 use crate::cli::exports::write_export;
+use crate::cli::replication::keep_hearing;
 use crate::model::{Brick, Refusal, SCHEDULE, Volume, VolumeSnapshot, errno};
 use crate::ops::{Access, Commit, GetSnapshotSpace, Operation, PlanContext};
 use crate::options::{end_export, is_exported};
@@ -102,6 +103,7 @@ impl Operation for RestoreSnapshot {
         reply.set_str("volname1", name.as_str());
         reply.set_str("volid", volume.id.to_string());
         let mut after = restored(volume, snapshot);
+        keep_hearing(volume, &mut after);
         let mut edits = Vec::new();
         if let Some(copies) = writable_copies(cx, snapshot).await? {
             after.bricks = copies.bricks;
@@ -131,6 +133,20 @@ mod tests {
     use crate::ops::{BrickSpace, NodeResponse};
     use crate::supervise::sample;
     use std::sync::Arc;
+
+    #[test]
+    fn sessions_keep_what_their_workers_need() {
+        let mut volume = Volume { status: Status::Stopped, ..sample::volume("v", &["/b"]) };
+        volume.sessions.push(sample::session("far::sv"));
+        volume.options.set("changelog.changelog", "on");
+        let (mut view, snapshot) = (sample::view(vec![volume]), sample::snapshot("s", "v"));
+        Arc::make_mut(&mut view.snapshots).insert(snapshot.name.clone(), Arc::new(snapshot));
+        let nodes = ScriptedNodes::new(|_, _| NodeResponse::Space(Vec::new()));
+        let restore = RestoreSnapshot { name: "s".into() };
+        let commit = nodes.run(&restore, &view, &mut Dict::new()).unwrap().unwrap();
+        let Edit::PutVolume(after) = &commit.edits[0] else { panic!("{commit:?}") };
+        assert!(after.options.is_on("changelog.changelog"));
+    }
 
     #[test]
     fn an_export_is_the_snapshots_as_long_as_the_pool_has_exports() {
