@@ -136,8 +136,7 @@ pub async fn refuse_lost_quorum(
         return Ok(());
     }
     let (name, brick) = (&volume.name, leaving.spec());
-    let mounts = cx.ask(leaving.node, FindMounts { volume: name.to_string() }).await;
-    if mounts.is_ok_and(|found| found.get(&leaving.path).is_none_or(BTreeSet::is_empty)) {
+    if !has_mounts(cx, volume, leaving).await {
         return Ok(());
     }
     Err(Refusal::staged(format!(
@@ -145,6 +144,46 @@ pub async fn refuse_lost_quorum(
          (gluster volume start {name} force), or do without a quorum until then: gluster volume set {name} cluster.quorum-type none. \
          To go on all the same, stop it first: gluster volume reset-brick {name} {brick} start"
     )))
+}
+
+/// For a removal that makes `after` of `volume`.
+///
+/// # Errors
+/// A set with mounts has a quorum now, and those of its copies that stay have none.
+pub async fn refuse_quorum_of_fewer(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    after: &Volume,
+    status: &PoolStatus,
+) -> Result<(), Refusal> {
+    if after.layout.leaf() == volume.layout.leaf() {
+        return Ok(());
+    }
+    let runs = |brick: &Brick| status.is_online(brick) == Some(true);
+    let has_quorum = |of: &Volume, set: &[Brick]| {
+        of.layout.has_client_quorum(&of.options, &Vec::from_iter(set.iter().map(runs)))
+    };
+    let name = &volume.name;
+    for (now, then) in
+        volume.bricks.chunks(volume.layout.leaf()).zip(after.bricks.chunks(after.layout.leaf()))
+    {
+        let loses = has_quorum(volume, now) && !has_quorum(after, then);
+        let Some(brick) = now.iter().find(|brick| loses && runs(brick)) else { continue };
+        if has_mounts(cx, volume, brick).await {
+            return Err(Refusal::staged(format!(
+                "The bricks {} would have no quorum, and mounts would fail. Start those that are down (gluster volume start {name} \
+                 force), or do without a quorum: gluster volume set {name} cluster.quorum-type none",
+                specs(&Vec::from_iter(then))
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// A brick whose node does not say may have some.
+async fn has_mounts(cx: &PlanContext<'_>, volume: &Volume, brick: &Brick) -> bool {
+    let mounts = cx.ask(brick.node, FindMounts { volume: volume.name.to_string() }).await;
+    !mounts.is_ok_and(|found| found.get(&brick.path).is_none_or(BTreeSet::is_empty))
 }
 
 /// The same as [`refuse_last_copies`] for the brick at position `at` of a dispersed volume. Of one that is down nothing is known, and it may leave.

@@ -6,7 +6,7 @@ use super::common::{
     self, CommandArgs, PRE_VALIDATION, PoolStatus, STAGING, blamed, handler_volume,
 };
 use super::hosts::find_bricks;
-use super::last_copy::{refuse_last_copies, status_of_sets};
+use super::last_copy::{refuse_last_copies, refuse_quorum_of_fewer, status_of_sets};
 use super::missing_mounts::{await_stranded_mounts, refuse_missing_mounts};
 use super::motion::{new_task, refuse_unfit_clients};
 use super::remove_layout::{Leaving, layout_after, leaving};
@@ -270,7 +270,9 @@ impl Operation for RemoveBrick {
                 let status = status_of_sets(cx, volume, &leaving.positions).await?;
                 refuse_last_copies(cx, volume, &status, &leaving.positions).await?;
                 refuse_lost_votes(cx, volume, &leaving.positions).await?;
-                self.remove(volume, &leaving)
+                let after = self.remove(volume, &leaving);
+                refuse_quorum_of_fewer(cx, volume, &after, &status).await?;
+                after
             }
         };
         common::put_id(cx.view, &self.volume, reply);

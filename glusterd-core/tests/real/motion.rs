@@ -582,6 +582,23 @@ fn a_former_arbiter_becomes_no_full_copy_of_a_new_volume() {
     field.must(1, "volume add-brick v replica 3 arbiter 1 node3:/srv/b/v force");
 }
 
+/// Of two copies with a quorum of type `auto`, the first one has to run.
+#[test]
+fn no_copy_is_removed_that_mounts_need_for_their_quorum() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume set v cluster.quorum-type auto");
+    field.must(1, "volume start v");
+    field.mount("v");
+    field.must(1, "volume reset-brick v node1:/srv/b/v start");
+    let remove = "volume remove-brick v replica 2 node3:/srv/b/v force";
+    let refused = field.gluster(1, remove);
+    assert!(refused.err.contains("would have no quorum"), "{refused:?}");
+    field.must(1, "volume set v cluster.quorum-type none");
+    field.must(1, remove);
+    assert_eq!(field.client.sh("echo y > /mnt/m/probe").exit, 0);
+}
+
 /// Stock takes the bricks, and clients read wrong bytes without an error.
 #[test]
 fn fragments_come_back_in_their_former_order_alone() {
