@@ -4,8 +4,10 @@
 
 use super::bricks::{PlacedBrick, WantedBricks, overridden, parse_bricks};
 use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus};
+use super::conflicting_files::refuse_conflicts_of_added;
 use super::former_bricks::{
-    refuse_arbiters_as_copies, refuse_former_files, refuse_left_links, refuse_reordered_fragments,
+    refuse_arbiters_as_copies, refuse_former_files, refuse_left_links, refuse_lost_heal_marks,
+    refuse_partly_empty_addition, refuse_reordered_fragments,
 };
 use super::graphs::VolumeGraphs;
 use super::missing_mounts::{await_stranded_mounts, refuse_mounts_without_server};
@@ -273,6 +275,10 @@ impl Operation for AddBrick {
         if raises {
             refuse_former_files(&placed)?;
             refuse_arbiters_as_copies(&after, &placed)?;
+        } else {
+            refuse_partly_empty_addition(&layout, &placed)?;
+            refuse_lost_heal_marks(&after, &placed)?;
+            refuse_conflicts_of_added(cx, volume, &placed).await?;
         }
         if after.layout.kind != volume.layout.kind {
             VolumeGraphs::new(cx).try_kind(&after).map_err(Refusal::staged)?;

@@ -5,6 +5,7 @@
 
 use super::common::{Blame, blamed};
 use super::hosts::{HostTable, confirm_host};
+use super::second_names::refuse_second_names;
 use crate::host::BrickPlace;
 use crate::model::{
     Brick, BrickRef, BrickSpec, NodeId, PeerState, Refusal, is_volfile_word, strip_dash_path,
@@ -138,6 +139,8 @@ impl<'a> WantedBricks<'a> {
             nodes.push(node_of(cx.view, hosts, brick)?);
         }
         self.check_file_names(cx.view, &nodes)?;
+        let wanted = Vec::from_iter(self.bricks.iter().zip(nodes.iter().copied()));
+        refuse_second_names(cx, self.volume, &wanted, self.leaving).await?;
         let mut found = BTreeMap::new();
         // Once more where a brick was in the way of something that has gone meanwhile.
         for compared in [false, true] {

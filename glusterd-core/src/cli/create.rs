@@ -4,7 +4,10 @@
 
 use super::bricks::{PlacedBrick, WantedBricks, overridden, parse_bricks};
 use super::common::{CommandArgs, STAGING, blamed};
-use super::former_bricks::{refuse_partly_empty, refuse_reordered_fragments};
+use super::conflicting_files::refuse_conflicts_of_created;
+use super::former_bricks::{
+    refuse_lost_heal_marks, refuse_partly_empty, refuse_reordered_fragments,
+};
 use super::motion::by_node;
 use super::set::{of_node, question};
 use crate::model::{
@@ -63,6 +66,10 @@ impl CreateVolume {
         let family = cx.node.address_family.as_deref();
         let (op_version, map) = (cx.view.op_version(), cx.view.options());
         crate::options::set_creation_defaults(&mut volume, op_version, family, map);
+        // The former volume may not have noted which names a copy lacks, and granular healing looks at no others.
+        if placed.iter().any(|brick| !brick.checked.blamed.is_empty()) {
+            volume.options.remove("cluster.granular-entry-heal");
+        }
         Ok(volume)
     }
 
@@ -146,12 +153,13 @@ impl Operation for CreateVolume {
         let wanted = WantedBricks { spread, ..new };
         let hosts = wanted.check_hosts(cx).await?;
         let placed = wanted.place(cx, &hosts).await?;
-        placed
-            .chunks(self.layout.leaf())
-            .try_for_each(|set| refuse_partly_empty(&self.layout, set))?;
+        refuse_partly_empty(&self.layout, &placed)?;
         refuse_reordered_fragments(&self.layout, &placed)?;
         self.check_transport(cx, &placed).await?;
         let volume = self.volume(cx, &placed)?;
+        refuse_lost_heal_marks(&volume, &placed)?;
+        // This comes last: vouching for a set, as it advises, turns the checks above off.
+        refuse_conflicts_of_created(cx, &self.layout, &placed).await?;
         // Stock finds this while it builds the volfiles.
         if volume.bricks.len() % self.layout.leaf() != 0 {
             return Err(Refusal::staged("Failed to create volume files"));

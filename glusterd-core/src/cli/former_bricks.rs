@@ -3,8 +3,9 @@
 //! Pure. The nodes say what a folder has (`host/former_files.rs`).
 
 use super::bricks::PlacedBrick;
+use crate::health::COUNTER_FILE;
 use crate::host::{BRICK_ID_FILE, FILES_ARE_CURRENT, FormerContents};
-use crate::model::{Kind, Layout, Refusal, Volume};
+use crate::model::{BrickSpec, Kind, Layout, Refusal, Volume};
 
 /// Refuses bricks for a volume that were emptied with `rm -r *`, with force too.
 pub fn refuse_left_links(bricks: &[PlacedBrick]) -> Result<(), Refusal> {
@@ -33,13 +34,26 @@ pub fn refuse_former_files(copies: &[PlacedBrick]) -> Result<(), Refusal> {
     )))
 }
 
+/// Refuses to reset a copy onto an earlier state of its own files, with force too. Healing passes over the files that it has,
+/// and the finding `brick-set-back` would end.
+pub fn refuse_set_back(copy: &PlacedBrick) -> Result<(), Refusal> {
+    let PlacedBrick { spec, checked, .. } = copy;
+    if !checked.is_set_back || checked.former_file.is_none() {
+        return Ok(());
+    }
+    Err(Refusal::staged(format!(
+        "{spec} was set back to an earlier state, as from a backup. Files that were changed since would not be healed, and clients \
+         would read them. Move {0} aside, keep it until healing is over, and repeat the command. If its files are up to date: \
+         remove {0}/{COUNTER_FILE} there and repeat the command.",
+        spec.path
+    )))
+}
+
 /// Refuses `copies` without data that would be full copies in `after`, also if an administrator vouches for them: what he says
 /// of their age may be true of an arbiter too.
 pub fn refuse_arbiters_as_copies(after: &Volume, copies: &[PlacedBrick]) -> Result<(), Refusal> {
-    let is_full_copy = |new: &PlacedBrick| {
-        let at = after.bricks.iter().position(|it| it.node == new.node && it.path == new.spec.path);
-        at.is_some_and(|at| !after.layout.is_arbiter(at))
-    };
+    let is_full_copy =
+        |new: &PlacedBrick| position(after, new).is_some_and(|at| !after.layout.is_arbiter(at));
     let found = copies.iter().find(|it| it.checked.is_vouched_without_data && is_full_copy(it));
     let Some(PlacedBrick { spec, .. }) = found else { return Ok(()) };
     Err(Refusal::staged(format!(
@@ -47,34 +61,110 @@ pub fn refuse_arbiters_as_copies(after: &Volume, copies: &[PlacedBrick]) -> Resu
     )))
 }
 
-/// Refuses whole sets of a dispersed volume in which a brick has the fragments of another place, with force too: clients would put
-/// them together wrongly, without an error. Bricks that have never run under this daemon do not say.
-pub fn refuse_reordered_fragments(layout: &Layout, sets: &[PlacedBrick]) -> Result<(), Refusal> {
-    if layout.kind != Kind::Disperse {
-        return Ok(());
-    }
-    let with_data =
-        sets.iter().enumerate().filter(|(_, it)| it.checked.contents == FormerContents::Data);
-    for (at, PlacedBrick { spec, checked, .. }) in with_data {
-        // Bricks are numbered set by set, and one that replaces another keeps its number.
-        let (now, was) = (at % layout.leaf(), checked.former_number.map(|it| it % layout.leaf()));
-        if let Some(was) = was.filter(|was| *was != now) {
-            return Err(Refusal::staged(format!(
-                "{spec} holds files from its time as brick {} of a set, and is named as brick {}. Clients would read wrong data. Name \
-                 the bricks in their former order and number, or take empty folders. If its files were put there from the right \
-                 brick: remove {}/{BRICK_ID_FILE} there and repeat the command.",
-                was + 1,
-                now + 1,
-                spec.path
-            )));
+fn position(after: &Volume, new: &PlacedBrick) -> Option<usize> {
+    after.bricks.iter().position(|it| it.node == new.node && it.path == new.spec.path)
+}
+
+/// Refuses whole `sets` in which a copy is behind another one, and gets another id in `after`, with force too. The others have noted
+/// what it lacks under its former id: nothing would heal it, or its old contents would be healed over the new ones.
+pub fn refuse_lost_heal_marks(after: &Volume, sets: &[PlacedBrick]) -> Result<(), Refusal> {
+    let keeps_id = |brick: &PlacedBrick| {
+        position(after, brick).map(|at| &after.bricks[at].id) == brick.checked.former_id.as_ref()
+    };
+    for set in sets.chunks(after.layout.leaf()).filter(|_| after.layout.kind == Kind::Replicate) {
+        for copy in set.iter().filter(|it| it.checked.former_file.is_some() && !keeps_id(it)) {
+            // No copy blames itself, which is all that is known of one without a note.
+            let is_meant = |id: &&String| match &copy.checked.former_id {
+                Some(own) => own == *id,
+                None => !copy.checked.blamed.contains(*id),
+            };
+            let blame = |other: &PlacedBrick| {
+                Some((other.spec.clone(), other.checked.blamed.iter().find(is_meant)?.clone()))
+            };
+            if let Some((other, id)) = set.iter().find_map(blame) {
+                return Err(lost_heal_marks(copy, &other, &id));
+            }
         }
     }
     Ok(())
 }
 
-/// Refuses a new volume's `set` of copies or fragments unless all or none hold files of their time as a brick, with force too.
+/// `other` has noted that the copy `id` lacks changes.
+fn lost_heal_marks(copy: &PlacedBrick, other: &BrickSpec, id: &str) -> Refusal {
+    let PlacedBrick { spec, checked, .. } = copy;
+    // With a note it is known that the id changes.
+    let when = match checked.former_id {
+        Some(_) => "its files are up to date".to_owned(),
+        None => format!(
+            "its files are up to date, or it was {id} and gets that id again (ids count from 0 in the order of the command)"
+        ),
+    };
+    Refusal::staged(format!(
+        "{spec} seems to lack changes that {other} has: files were waiting to be healed on the copy {id} when these were bricks. \
+         Under another id they are not healed, and clients would read old data. Leave {spec} out, and add an empty folder as a \
+         copy later; keep its files, of which some may be the newest. Only if {when}: create the file {}/{FILES_ARE_CURRENT} \
+         there and repeat the command.",
+        spec.path
+    ))
+}
+
+/// [`refuse_other_fragments`] for each brick of whole `sets`.
+pub fn refuse_reordered_fragments(layout: &Layout, sets: &[PlacedBrick]) -> Result<(), Refusal> {
+    sets.iter().enumerate().try_for_each(|(at, brick)| refuse_other_fragments(layout, at, brick))
+}
+
+/// Refuses a brick for position `at` of a dispersed volume if it has the fragments of another place, with force too: clients would
+/// put them together wrongly, without an error. A brick without a note does not say, so an administrator has to.
+pub fn refuse_other_fragments(
+    layout: &Layout,
+    at: usize,
+    brick: &PlacedBrick,
+) -> Result<(), Refusal> {
+    let PlacedBrick { spec, checked, .. } = brick;
+    if layout.kind != Kind::Disperse || checked.contents != FormerContents::Data {
+        return Ok(());
+    }
+    // Bricks are numbered set by set, and one that replaces another keeps its number.
+    let was = checked.former_number.map(|it| it % layout.leaf() + 1);
+    let (now, path) = (at % layout.leaf() + 1, &spec.path);
+    let why = match was {
+        Some(was) if was != now => format!(
+            "{spec} holds files from its time as brick {was} of a set, and is named as brick {now}. Clients would read wrong data. Name \
+             the bricks in their former order and number, or take empty folders. If its files were put there from the right brick: remove \
+             {path}/{BRICK_ID_FILE} there, create the file {FILES_ARE_CURRENT} in each new brick that has files, and repeat the command."
+        ),
+        None if checked.former_file.is_some() => format!(
+            "{spec} holds files from its time as a brick, and nothing says which brick of its set it was. In another order clients would \
+             read wrong data, without an error. Take empty folders, or find the former order: it is in the line that has created the \
+             volume in cmd_history.log, and in the volfile in the log of each mount. If it is this one: create the file \
+             {FILES_ARE_CURRENT} in each new brick that has files, and repeat the command. Their names are then not compared with those of \
+             other sets."
+        ),
+        _ => return Ok(()),
+    };
+    Err(Refusal::staged(why))
+}
+
+/// Refuses a new volume's `sets` of copies or fragments unless in each one all bricks or none hold files of their time as a brick, with force too.
 /// Nothing says which are empty: clients that read from those see no files or empty ones, and healing can delete the files.
-pub fn refuse_partly_empty(layout: &Layout, set: &[PlacedBrick]) -> Result<(), Refusal> {
+pub fn refuse_partly_empty(layout: &Layout, sets: &[PlacedBrick]) -> Result<(), Refusal> {
+    let for_copies = "Create the volume of its full copies alone, start it, and add the empty bricks and the arbiters with \
+                      'gluster volume add-brick'.";
+    sets.chunks(layout.leaf()).try_for_each(|set| refuse_partly_empty_set(layout, set, for_copies))
+}
+
+/// The same for sets that join a volume.
+pub fn refuse_partly_empty_addition(layout: &Layout, sets: &[PlacedBrick]) -> Result<(), Refusal> {
+    let for_copies = "Take empty folders, and copy the files that you need into a mount.";
+    sets.chunks(layout.leaf()).try_for_each(|set| refuse_partly_empty_set(layout, set, for_copies))
+}
+
+/// `for_copies`: the advice unless the volume is dispersed.
+fn refuse_partly_empty_set(
+    layout: &Layout,
+    set: &[PlacedBrick],
+    for_copies: &str,
+) -> Result<(), Refusal> {
     let kind = layout.kind;
     let is_full = |it: &PlacedBrick| {
         matches!(it.checked.contents, FormerContents::Names | FormerContents::Data)
@@ -92,12 +182,10 @@ pub fn refuse_partly_empty(layout: &Layout, set: &[PlacedBrick]) -> Result<(), R
     // Of copies, 'heal full' crawls a single one, which may be empty.
     let advice = match kind {
         Kind::Disperse => format!(
-            "Create the file {FILES_ARE_CURRENT} in each brick with files, repeat the command, and let 'gluster volume heal \
+            "Create the file {FILES_ARE_CURRENT} in each brick with files, repeat the command with the bricks in their former order, and let 'gluster volume heal \
              VOLUME full' fill the empty bricks before anybody uses the volume."
         ),
-        _ => "Create the volume of its full copies alone, start it, and add the empty bricks and the arbiters with 'gluster \
-              volume add-brick'."
-            .to_owned(),
+        _ => for_copies.to_owned(),
     };
     Err(Refusal::staged(format!(
         "{} holds files from its time as a brick, and not all bricks of its set seem to. Clients may list no files, and healing \

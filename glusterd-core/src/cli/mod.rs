@@ -8,6 +8,7 @@ mod bitrot;
 mod bricks;
 mod client_work;
 mod common;
+mod conflicting_files;
 mod create;
 mod delete;
 mod detach;
@@ -38,6 +39,7 @@ mod replace_brick;
 mod replication;
 mod replication_workers;
 mod reset;
+mod second_names;
 mod set;
 mod shards;
 mod small;
@@ -56,6 +58,7 @@ mod thin_arbiter;
 #[cfg(test)]
 mod transcripts;
 mod trend;
+mod unhealed;
 mod upkeep;
 mod wish;
 

@@ -8,7 +8,10 @@
 
 use super::bricks::{PlacedBrick, WantedBricks};
 use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, blamed, handler_volume};
-use super::former_bricks::{refuse_arbiters_as_copies, refuse_former_files, refuse_left_links};
+use super::former_bricks::{
+    refuse_arbiters_as_copies, refuse_former_files, refuse_left_links, refuse_other_fragments,
+    refuse_set_back,
+};
 use super::hosts::{HostTable, find_brick};
 use super::last_copy::{
     refuse_last_copies, refuse_lost_quorum, refuse_needed_fragments, set_of, status_of_sets,
@@ -237,10 +240,14 @@ impl ReplaceBrick {
         let after = self.after(volume, at, &placed);
         if volume.layout.kind == Kind::Replicate {
             refuse_left_links(std::slice::from_ref(&placed))?;
+            refuse_set_back(&placed)?;
             if !self.resets() {
                 refuse_former_files(std::slice::from_ref(&placed))?;
                 refuse_arbiters_as_copies(&after, std::slice::from_ref(&placed))?;
             }
+        }
+        if !self.resets() {
+            refuse_other_fragments(&volume.layout, at, &placed)?;
         }
         let status = status_of_sets(cx, volume, &[at]).await?;
         self.check_sources(volume, &status, at)?;

@@ -2,11 +2,9 @@
 //! when it is switched on again. Stock's daemon does not ask.
 
 use super::last_copy::set_of;
-use crate::model::{Brick, Refusal, Volume};
+use crate::model::{Brick, Refusal, SHARDING, Volume};
 use crate::ops::{FindShard, PlanContext};
 use crate::options::OptionChange;
-
-const SHARDING: &str = "features.shard";
 
 /// # Errors
 /// The change switches sharding off on a volume that has shards, or may have some.

@@ -27,7 +27,7 @@ pub use misplaced::{MisplacedMember, look_for_members};
 pub use mounts::{DisconnectedMount, stay_disconnected};
 pub use register::{ReportSource, keep_registered};
 pub use report::{NodeReport, Symptom};
-pub use rollback::RollbackWatch;
+pub use rollback::{COUNTER_FILE, RollbackWatch, is_set_back};
 pub use rules::{CLOCK_AHEAD_MAX_S, LateSnapshot, PoolFacts, findings, median_clock_s};
 pub use sampler::{NodeSample, SampledWorker, Sampler, own_bricks, own_pid};
 pub use servers::{ServerFacts, call_servers};

@@ -5,7 +5,7 @@
 //! than the noted one was set back. See docs/decisions/0132.
 
 use crate::host::{Command, Host};
-use crate::model::Kind;
+use crate::model::{Brick, Kind, Volume};
 use crate::store::keys::{HEALTH, rollback_counters};
 use crate::store::{Freshness, Store, View};
 use crate::supervise::{BrickKey, Supervisor};
@@ -153,10 +153,9 @@ impl RollbackWatch {
         let mut bricks = Vec::new();
         for volume in view.volumes.values().filter(|it| it.layout.kind != Kind::Distribute) {
             for (_, brick) in volume.local_bricks(view.me) {
-                let name = format!("{} {} {}", volume.id.0, brick.resets, brick.path);
                 let key = BrickKey::new(&volume.name, &brick.path);
                 let (id, host, file) =
-                    (xxh64(name.as_bytes(), 0), self.host.clone(), counter_file(&key));
+                    (counter_id(volume, brick), self.host.clone(), counter_file(&key));
                 let read = async move { host.read(&file, COUNTER_BYTES_MAX).await };
                 bricks.push(CountedBrick::new(key, id, pending.run(id, read).await));
             }
@@ -188,8 +187,7 @@ impl RollbackWatch {
     ) -> coord_api::Result<()> {
         let (coordinator, key) = (self.store.coordinator(), rollback_counters(view.me));
         coordinator.ensure_space(&HEALTH, SpaceKind::Persistent).await?;
-        let (entry, _) = coordinator.get(&key, ReadOpts::default()).await?;
-        *noted = entry.and_then(|it| serde_json::from_slice(&it.value).ok()).unwrap_or_default();
+        *noted = noted_counters(&self.store).await?;
         self.tell(bricks, noted);
         let mut next = Counters::new();
         for brick in bricks {
@@ -219,6 +217,32 @@ impl RollbackWatch {
         written.inspect_err(|error| tracing::debug!(%error, file, "it is not raised")).ok()?;
         Some(next)
     }
+}
+
+/// Whether the folder of this node's `brick` is in an earlier state than one in which it has run. Waits as long as the disk does.
+///
+/// # Errors
+/// The coordination service does not say.
+pub async fn is_set_back(
+    store: &Store,
+    host: &dyn Host,
+    volume: &Volume,
+    brick: &Brick,
+) -> coord_api::Result<bool> {
+    let key = BrickKey::new(&volume.name, &brick.path);
+    let read = host.read(&counter_file(&key), COUNTER_BYTES_MAX).await;
+    let counted = CountedBrick::new(key, counter_id(volume, brick), read);
+    Ok(counted.counter.is_some() && counted.is_set_back(&noted_counters(store).await?))
+}
+
+fn counter_id(volume: &Volume, brick: &Brick) -> u64 {
+    xxh64(format!("{} {} {}", volume.id.0, brick.resets, brick.path).as_bytes(), 0)
+}
+
+async fn noted_counters(store: &Store) -> coord_api::Result<Counters> {
+    let key = rollback_counters(store.view().me);
+    let (entry, _) = store.coordinator().get(&key, ReadOpts::default()).await?;
+    Ok(entry.and_then(|it| serde_json::from_slice(&it.value).ok()).unwrap_or_default())
 }
 
 /// Another process writes it: a thread that waits for a frozen file system would keep the daemon from ending.

@@ -5,15 +5,11 @@
 //! node refuses; so do we: the next create with the same path needs force there and here.
 
 use super::dirs::WORK_DEFAULT;
-use super::files;
-use super::former_files::{
-    FormerContents, forget_fragment_versions, forget_vouching, former_contents, former_number,
-    may_have_data,
-};
+use super::error_text::{errno_text, reason};
+use super::former_files::{forget_fragment_versions, forget_vouching};
 use super::fs::{BrickFs, RealFs};
 use crate::model::SHARED_STORAGE;
 use nix::libc::{ENODATA, ENOTDIR};
-use serde::{Deserialize, Serialize};
 use std::io;
 use uuid::Uuid;
 
@@ -44,31 +40,6 @@ pub struct MarkBrick {
     pub force: bool,
 }
 
-/// What a node knows about a directory found fit for a brick, and the pool keeps. Nodes send it to each other.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BrickPlace {
-    pub real_path: String,
-    /// Path inside its file system, with a leading slash.
-    pub mount_dir: String,
-    pub fsid: u64,
-    /// What would have refused it without force.
-    pub warning: Option<String>,
-    /// The name of one of the files that it holds from its time as a brick, unless an administrator vouches for them.
-    #[serde(default)]
-    pub former_file: Option<String>,
-    #[serde(default)]
-    pub contents: FormerContents,
-    /// An administrator vouches for its files, and none with data was found among them.
-    #[serde(default)]
-    pub is_vouched_without_data: bool,
-    /// The N of the brick id `VOLUME-client-N` under which it has run last.
-    #[serde(default)]
-    pub former_number: Option<usize>,
-    /// The node cannot tell by itself that the brick's host name leads to it from elsewhere.
-    #[serde(default)]
-    pub is_host_in_doubt: bool,
-}
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StartBrick {
     pub volume: String,
@@ -97,24 +68,6 @@ pub enum VolumeIdCheck {
     Missing(String),
     /// Another volume's, or no uuid at all.
     Other(String),
-}
-
-/// Where a directory of this machine lies.
-pub(super) fn place(path: &str) -> io::Result<BrickPlace> {
-    let root = mount_root(&RealFs, path)?;
-    let (contents, former_file) = former_contents(path)?;
-    let is_vouched = contents == FormerContents::Data && former_file.is_none();
-    Ok(BrickPlace {
-        real_path: files::real_path(path)?,
-        mount_dir: mount_dir(path, &root),
-        fsid: RealFs.fsid(path)?,
-        warning: None,
-        former_file,
-        contents,
-        is_vouched_without_data: is_vouched && !may_have_data(path),
-        former_number: former_number(path),
-        is_host_in_doubt: false,
-    })
 }
 
 /// Makes the directory if it is missing and tells whether it can become a brick. Leaves no mark.
@@ -381,19 +334,6 @@ fn has_lost_mount(fs: &dyn BrickFs, path: &str, known: &str) -> bool {
 pub fn mount_dir(path: &str, root: &str) -> String {
     let below = path.strip_prefix(root).unwrap_or(path);
     format!("/{}", below.trim_start_matches('/'))
-}
-
-/// The system's text for an error, without the number the standard library adds.
-pub fn reason(err: &io::Error) -> String {
-    err.raw_os_error().map_or_else(|| err.to_string(), errno_text)
-}
-
-fn errno_text(errno: i32) -> String {
-    let text = io::Error::from_raw_os_error(errno).to_string();
-    match text.find(" (os error") {
-        Some(at) => text[..at].to_owned(),
-        None => text,
-    }
 }
 
 #[cfg(test)]

@@ -9,13 +9,14 @@ mod made_up;
 mod mem_fs;
 mod seen;
 mod snapshots;
+mod state;
 
 use super::brick_dir::{check, check_start, check_volume_id, mark, mount_dir, mount_root, unmark};
 use super::fs::BrickFs;
 use super::{
-    BrickPlace, BrickReady, BrickUsage, Command, Contact, Dirs, Exit, FsDetail, HookRun, Host,
-    MarkBrick, OperatorEvent, PrepareBrick, Process, ProcessRef, ProcessUsage, Signal,
-    SnapshotDriver, StartBrick, VolumeIdCheck,
+    BrickEntry, BrickPlace, BrickReady, BrickUsage, Command, Contact, Dirs, EntryPage, Exit,
+    FsDetail, HookRun, Host, MarkBrick, OperatorEvent, PrepareBrick, Process, ProcessRef,
+    ProcessUsage, Signal, SnapshotDriver, StartBrick, VolumeIdCheck,
 };
 use async_trait::async_trait;
 pub use faults::{Faults, ROOMY};
@@ -23,29 +24,13 @@ use made_up::{absent, address_of, fs_detail, next};
 pub use mem_fs::{MemFs, MemNode};
 use parking_lot::Mutex;
 pub use snapshots::MemSnapshots;
-use std::collections::{BTreeMap, BTreeSet};
+use state::FakeState;
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use uuid::Uuid;
-
-#[derive(Debug, Default)]
-struct FakeState {
-    processes: BTreeMap<i32, Process>,
-    files: BTreeMap<String, Vec<u8>>,
-    open: BTreeSet<(i32, String)>,
-    ports: BTreeSet<u16>,
-    last_pid: i32,
-    chance: u64,
-    faults: Faults,
-    launched: Vec<Command>,
-    signals: Vec<(i32, Signal)>,
-    hooks: Vec<HookRun>,
-    events: Vec<OperatorEvent>,
-    local: BTreeSet<String>,
-    reachable: BTreeSet<String>,
-}
 
 #[derive(Debug)]
 pub struct FakeHost {
@@ -132,6 +117,14 @@ impl Host for FakeHost {
 
     async fn file_of_volume(&self, at: &str, _: Option<&str>) -> io::Result<Option<String>> {
         self.fs.device(at).map(|_| None)
+    }
+
+    async fn entries_after(&self, brick: &str, _: &str) -> io::Result<EntryPage> {
+        self.fs.device(brick).map(|_| EntryPage::default())
+    }
+
+    async fn first_conflict(&self, brick: &str, _: &[BrickEntry]) -> io::Result<Option<String>> {
+        self.fs.device(brick).map(|_| None)
     }
 
     async fn unhealed_file(&self, path: &str, _: &[String]) -> io::Result<Option<Uuid>> {

@@ -45,10 +45,31 @@ pub(super) fn former_contents(brick: &str) -> io::Result<(FormerContents, Option
     })
 }
 
-/// The N of the id `VOLUME-client-N` under which the folder has run last, if it has noted one.
-pub(super) fn former_number(brick: &str) -> Option<usize> {
+/// What a folder's [`BRICK_ID_FILE`] says.
+#[derive(Debug)]
+pub struct NotedBrick<'a> {
+    pub volume_id: &'a str,
+    pub id: &'a str,
+    pub node: &'a str,
+    pub path: &'a str,
+    /// Empty in the notes of former builds.
+    pub folder: &'a str,
+}
+
+impl<'a> NotedBrick<'a> {
+    pub fn parse(text: &'a str) -> Option<NotedBrick<'a>> {
+        let (line, folder) = text.split_once('\n')?;
+        let mut words = line.splitn(4, ' ');
+        let (volume_id, id, node, path) =
+            (words.next()?, words.next()?, words.next()?, words.next()?);
+        Some(NotedBrick { volume_id, id, node, path, folder: folder.trim_end() })
+    }
+}
+
+/// The brick id under which the folder has run last. `None`: it has no note that can be read.
+pub(super) fn former_id(brick: &str) -> Option<String> {
     let note = super::files::read(&format!("{brick}/{BRICK_ID_FILE}"), BRICK_ID_BYTES_MAX).ok()?;
-    String::from_utf8_lossy(&note).split(' ').nth(1)?.rsplit_once("-client-")?.1.parse().ok()
+    NotedBrick::parse(&String::from_utf8_lossy(&note)).map(|noted| noted.id.to_owned())
 }
 
 /// Each file has a hard link `.glusterfs/XX/YY/GFID`; folders have symbolic ones. Looks into up to [`ENTRIES_MAX`] folders `YY`.
@@ -65,7 +86,6 @@ pub(super) fn may_have_data(brick: &str) -> bool {
     let (mut seen, mut has_empty_file) = (0, false);
     while let Some(folder) = folders.pop() {
         let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-        let is_of_volume = |name: &OsStr| !is_of_glusterfs(name) && name != FILES_ARE_CURRENT;
         for entry in entries.filter(|entry| is_of_volume(&entry.file_name())) {
             match entry.metadata() {
                 Ok(about) if about.is_dir() => folders.push(entry.path()),
@@ -99,6 +119,11 @@ fn first_of_volume(brick: &str, counts: impl Fn(&OsStr) -> bool) -> io::Result<O
     let names = std::fs::read_dir(brick)?.flatten().map(|entry| entry.file_name());
     let mut names = names.filter(|name| counts(name)).take(ENTRIES_MAX);
     Ok(names.find(|name| has_id(brick, name)).map(|name| name.to_string_lossy().into_owned()))
+}
+
+/// Whether clients have made, or would see, that name in a brick's root.
+pub(super) fn is_of_volume(name: &OsStr) -> bool {
+    !is_of_glusterfs(name) && name != FILES_ARE_CURRENT
 }
 
 /// An empty brick may have these in its root.

@@ -7,7 +7,7 @@
 
 use super::former_files::file_of_volume;
 use rustix::io::Errno;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use uuid::Uuid;
 
@@ -17,6 +17,10 @@ pub(super) const INDEX: &str = ".glusterfs/indices/xattrop";
 const EXAMINED_MAX: usize = 100_000;
 /// Fragments of the index that one answer has room for.
 const FRAGMENTS_MAX: usize = 2000;
+/// Files of the index that are looked at to find out which copies are behind.
+const BLAME_EXAMINED_MAX: usize = 10_000;
+/// Ids of copies that an answer has room for.
+const BLAMED_MAX: usize = 16;
 const ROOT: Uuid = Uuid::from_u128(1);
 
 /// By gfid. Fragments of a file can be put together only if their versions are the same.
@@ -62,6 +66,28 @@ pub(super) fn unhealed_file(brick: &str, ids: &[String]) -> io::Result<Option<Uu
     none_found
 }
 
+/// The ids of the copies that have missed a change of one of the first files in the index. Files that cannot be examined are passed over.
+pub(super) fn blamed_copies(brick: &str) -> io::Result<BTreeSet<String>> {
+    let (mut blamed, mut names) = (BTreeSet::new(), vec![0u8; 64 << 10]);
+    for gfid in indexed(brick)?.take(BLAME_EXAMINED_MAX) {
+        let path = path_of(brick, gfid?);
+        let listed = match is_folder_link(&path) {
+            true => rustix::fs::listxattr(&path, &mut names[..]),
+            false => rustix::fs::llistxattr(&path, &mut names[..]),
+        };
+        let names = String::from_utf8_lossy(&names[..listed.unwrap_or(0)]);
+        let ids = names.split('\0').filter_map(|name| name.strip_prefix("trusted.afr."));
+        for id in ids.filter(|id| *id != "dirty").map(str::to_owned) {
+            if blamed.len() < BLAMED_MAX
+                && have_all_missed(&path, std::slice::from_ref(&id)).unwrap_or(false)
+            {
+                blamed.insert(id);
+            }
+        }
+    }
+    Ok(blamed)
+}
+
 fn have_all_missed(path: &str, ids: &[String]) -> io::Result<bool> {
     for id in ids {
         let mut counters = [0u8; 12];
@@ -101,11 +127,15 @@ pub(super) fn fragment_versions(
 }
 
 fn read_attribute(path: &str, name: &str, value: &mut [u8]) -> Result<usize, Errno> {
-    // Only the link to a folder has no id and is followed. A client's link may lead anywhere.
-    match rustix::fs::lgetxattr(path, "trusted.gfid", &mut [0u8; 16][..]) {
-        Ok(_) => rustix::fs::lgetxattr(path, name, value),
-        Err(_) => rustix::fs::getxattr(path, name, value),
+    match is_folder_link(path) {
+        true => rustix::fs::getxattr(path, name, value),
+        false => rustix::fs::lgetxattr(path, name, value),
     }
+}
+
+/// Only the link to a folder has no id and is followed. A client's link may lead anywhere.
+fn is_folder_link(path: &str) -> bool {
+    rustix::fs::lgetxattr(path, "trusted.gfid", &mut [0u8; 16][..]).is_err()
 }
 
 #[cfg(test)]

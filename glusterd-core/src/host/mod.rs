@@ -6,8 +6,11 @@
 mod access_list;
 mod address;
 mod brick_dir;
+mod brick_entries;
+mod brick_place;
 mod client_mounts;
 mod dirs;
+mod error_text;
 mod event;
 pub mod fake;
 mod files;
@@ -32,15 +35,18 @@ mod tcp_table;
 mod usage;
 
 pub use address::Contact;
-pub use brick_dir::{
-    BrickPlace, BrickReady, MarkBrick, PrepareBrick, StartBrick, VOLUME_ID, VolumeIdCheck, reason,
-};
+pub use brick_dir::{BrickReady, MarkBrick, PrepareBrick, StartBrick, VOLUME_ID, VolumeIdCheck};
+pub use brick_entries::{BrickEntry, EntryPage};
+pub use brick_place::BrickPlace;
 pub use client_mounts::ClientMount;
 pub use dirs::{Dirs, LOG_DEFAULT, RUN_DEFAULT, SHARED_STORAGE_BRICK, STORE_FOLDER, WORK_DEFAULT};
+pub use error_text::reason;
 pub use event::{OperatorEvent, ServiceName};
 pub use files::{is_roots_alone, make_folder_of_root};
 pub use filters::VolfileFilters;
-pub use former_files::{BRICK_ID_BYTES_MAX, BRICK_ID_FILE, FILES_ARE_CURRENT, FormerContents};
+pub use former_files::{
+    BRICK_ID_BYTES_MAX, BRICK_ID_FILE, FILES_ARE_CURRENT, FormerContents, NotedBrick,
+};
 pub use fs::BrickFs;
 pub use fs_detail::FsDetail;
 pub use heal_index::FragmentVersions;
@@ -116,6 +122,12 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
 
     /// The name of a file or folder that a volume has made in `folder` of a brick, other than `but`.
     async fn file_of_volume(&self, folder: &str, but: Option<&str>) -> io::Result<Option<String>>;
+
+    /// A page of the files and folders of a brick: those after the path `after`, which is empty for the first page.
+    async fn entries_after(&self, brick: &str, after: &str) -> io::Result<EntryPage>;
+
+    /// The path of the first of another set's files and folders that cannot be in one volume with those of this brick.
+    async fn first_conflict(&self, brick: &str, of: &[BrickEntry]) -> io::Result<Option<String>>;
 
     /// The gfid of a file or folder of a brick of which all the bricks with these ids lack something. An error also if too many
     /// files wait to be healed to look at all of them.

@@ -1,9 +1,11 @@
 //! The machine itself.
 
 use super::brick_dir::{
-    BrickPlace, BrickReady, MarkBrick, PrepareBrick, StartBrick, VolumeIdCheck, check, check_start,
-    check_volume_id, mark_for_good, place, reason, unmark,
+    BrickReady, MarkBrick, PrepareBrick, StartBrick, VolumeIdCheck, check, check_start,
+    check_volume_id, mark_for_good, unmark,
 };
+use super::brick_place::{BrickPlace, place};
+use super::error_text::reason;
 use super::event::{EVENTS_PORT, RejectionPace};
 use super::files::{self, blocking};
 use super::fs::RealFs;
@@ -12,8 +14,8 @@ use super::hooks::{SCRIPT_BOUND, scripts};
 use super::process;
 use super::process_group;
 use super::{
-    BrickUsage, Command, Contact, Dirs, Exit, FsDetail, HookRun, Host, OperatorEvent, Process,
-    ProcessRef, ProcessUsage, Signal, SnapshotDriver,
+    BrickEntry, BrickUsage, Command, Contact, Dirs, EntryPage, Exit, FsDetail, HookRun, Host,
+    OperatorEvent, Process, ProcessRef, ProcessUsage, Signal, SnapshotDriver,
 };
 use async_trait::async_trait;
 use std::io;
@@ -112,6 +114,16 @@ impl Host for RealHost {
     async fn file_of_volume(&self, folder: &str, but: Option<&str>) -> io::Result<Option<String>> {
         let (folder, but) = (folder.to_owned(), but.map(str::to_owned));
         blocking(move || super::former_files::file_of_volume(&folder, but.as_deref())).await
+    }
+
+    async fn entries_after(&self, brick: &str, after: &str) -> io::Result<EntryPage> {
+        let (brick, after) = (brick.to_owned(), after.to_owned());
+        blocking(move || super::brick_entries::entries_after(&brick, &after)).await
+    }
+
+    async fn first_conflict(&self, brick: &str, of: &[BrickEntry]) -> io::Result<Option<String>> {
+        let (brick, entries) = (brick.to_owned(), of.to_vec());
+        blocking(move || super::brick_entries::first_conflict(&brick, &entries)).await
     }
 
     async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>> {

@@ -13,6 +13,9 @@ use serde_repr::{Deserialize_repr, Serialize_repr};
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
+/// The option with which clients cut large files into shards.
+pub const SHARDING: &str = "features.shard";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize_repr, Deserialize_repr)]
 #[repr(u32)]
 pub enum Status {

@@ -11,9 +11,7 @@ use super::service_calls::with_short_client_names;
 use super::snapshot_work::SnapshotWork;
 use super::speed::test_speed;
 use crate::health::Trends;
-use crate::host::{
-    BrickPlace, FormerContents, HookQueue, Host, MarkBrick, PrepareBrick, StartBrick,
-};
+use crate::host::{BrickPlace, HookQueue, Host, MarkBrick, PrepareBrick, StartBrick};
 use crate::membership::{CallingEnd, JoinRoles, MemberClient, OwnStore};
 use crate::model::{Brick, BrickRef, NodeId, Refusal, Volume, VolumeName, errno};
 use crate::rpc::Dict;
@@ -192,23 +190,10 @@ impl LocalNode {
                 by_mount_table: self.store.view().release.has_mount_table_checks(),
             };
             let mut place = self.host.check_brick(&brick).await.map_err(Refusal::staged)?;
-            if place.contents == FormerContents::Links
-                && self.has_run_last(&asked.volume, path).await
-            {
-                place.contents = FormerContents::Nothing;
-            }
+            self.compare_with_own_copy(&asked.volume, path, &mut place).await?;
             checked.push(BrickPlace { is_host_in_doubt: in_doubt[host], ..place });
         }
         Ok(CheckedBricks::Fit(checked))
-    }
-
-    /// Whether `path` is a brick of the volume here, with the folder that has run last.
-    async fn has_run_last(&self, volume: &str, path: &str) -> bool {
-        let view = self.store.view();
-        let Some(volume) = view.volume(volume) else { return false };
-        let brick = volume.local_bricks(view.me).find(|(_, brick)| brick.path == path);
-        let Some((_, brick)) = brick else { return false };
-        self.supervisor.has_run_last(volume, brick).await
     }
 
     /// Where the bricks lie, if one of them meets another one.
@@ -301,6 +286,7 @@ impl LocalNode {
                 is_first,
             };
             self.host.check_brick_start(&start).await.map_err(Refusal::staged)?;
+            self.refuse_hidden_shards(volume, brick).await?;
         }
         Ok(())
     }

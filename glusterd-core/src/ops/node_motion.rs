@@ -11,11 +11,11 @@
 use super::node::{LocalNode, no_such_volume, unwritable};
 use super::node_locks::{GLUSTERFS, MOUNT_BOUND, make_mount_folder, unmount};
 use super::request::{
-    BlameEmpty, CallService, FindOpenFile, FindUnhealed, GetFragmentVersions, ResumeBrick,
-    SuspendBrick,
+    BlameEmpty, CallService, FindConflict, FindOpenFile, FindUnhealed, GetFragmentVersions,
+    ListEntries, ResumeBrick, SuspendBrick,
 };
 use super::response::RebalanceState;
-use crate::host::{Command, FragmentVersions, Host};
+use crate::host::{Command, EntryPage, FragmentVersions, Host, VolumeIdCheck};
 use crate::model::{Counts, DefragStatus, Refusal, Task, Volume, VolumeName};
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
@@ -171,6 +171,27 @@ impl LocalNode {
 
     pub(super) async fn find_any_file(&self, brick: &str) -> Result<Option<String>, Refusal> {
         let found = self.host.file_of_volume(brick, None).await;
+        found.map_err(|error| Refusal::staged(crate::host::reason(&error)))
+    }
+
+    pub(super) async fn list_entries(&self, asked: &ListEntries) -> Result<EntryPage, Refusal> {
+        let page = self.host.entries_after(&asked.path, &asked.after).await;
+        page.map_err(|error| Refusal::staged(crate::host::reason(&error)))
+    }
+
+    /// # Errors
+    /// The brick cannot be read, or its disk is not mounted.
+    pub(super) async fn find_conflict(
+        &self,
+        asked: &FindConflict,
+    ) -> Result<Option<String>, Refusal> {
+        if let Some(id) = asked.volume_id
+            && let VolumeIdCheck::Missing(why) | VolumeIdCheck::Other(why) =
+                self.host.check_volume_id(&asked.path, id.as_bytes()).await
+        {
+            return Err(Refusal::staged(why));
+        }
+        let found = self.host.first_conflict(&asked.path, &asked.entries).await;
         found.map_err(|error| Refusal::staged(crate::host::reason(&error)))
     }
 

@@ -348,7 +348,11 @@ mod tests {
             let mut sleeper = std::process::Command::new(&stranger);
             let mut child = sleeper.arg("60").env("QUOTA_CRAWL", crawl_of).spawn().unwrap();
             std::fs::write(&pid_file, child.id().to_string()).unwrap();
-            std::process::Command::new("/bin/sh").args(["-c", END]).arg(&pid_file).status().unwrap();
+            std::process::Command::new("/bin/sh")
+                .args(["-c", END])
+                .arg(&pid_file)
+                .status()
+                .unwrap();
             let pid = rustix::process::Pid::from_child(&child);
             rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
             std::os::unix::process::ExitStatusExt::signal(&child.wait().unwrap()) == Some(9)

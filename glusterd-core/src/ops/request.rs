@@ -14,7 +14,7 @@ use super::response::{
 use super::roots::NodeRoots;
 use super::session_settings::SettingCheck;
 use crate::health::{BrickTrend, MountsByBrick};
-use crate::host::FragmentVersions;
+use crate::host::{BrickEntry, EntryPage, FragmentVersions};
 use crate::model::{Brick, Volume};
 use crate::options::NodeFacts;
 use crate::rpc::Dict;
@@ -211,6 +211,11 @@ requests! {{
     FindOpenFile: FindOpenFile { volume: String, path: String, } -> Option<String>;
     /// Name a file or folder that a volume has made on this brick.
     FindAnyFile: FindAnyFile { path: String, } -> Option<String>;
+    /// List a page of the files and folders of this brick: those after that path.
+    ListEntries: ListEntries { path: String, after: String, } -> EntryPage;
+    /// Name one of another set's files and folders that cannot be in one volume with those of this brick. A brick without the mark
+    /// of `volume_id` does not say.
+    FindConflict: FindConflict { path: String, volume_id: Option<Uuid>, entries: Vec<BrickEntry>, } -> Option<String>;
     /// Name a shard of a file on this brick.
     FindShard: FindShard { path: String, } -> Option<String>;
     /// Make the other copies remember, through a mount of `volfile`, that the bricks with these ids lack

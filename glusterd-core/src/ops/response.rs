@@ -5,7 +5,7 @@ use super::request::SharedFile;
 use super::roots::NodeRoots;
 use super::session_settings::SettingCheck;
 use crate::health::{BrickTrend, MountsByBrick};
-use crate::host::{BrickPlace, FragmentVersions, FsDetail, PlannedSnapshot};
+use crate::host::{BrickPlace, EntryPage, FragmentVersions, FsDetail, PlannedSnapshot};
 use crate::model::{Brick, BrickMount, Counts, DefragStatus, errno};
 use crate::options::NodeFacts;
 use crate::rpc::Dict;
@@ -41,6 +41,7 @@ pub enum NodeResponse {
     Mounts(MountsByBrick),
     Machines(BTreeSet<String>),
     Volumes(Vec<VolumeBricks>),
+    Entries(EntryPage),
     /// The node says no, in stock's words.
     Refused {
         text: String,
@@ -157,7 +158,8 @@ bodies!(
     Fragments(FragmentVersions),
     Mounts(MountsByBrick),
     Machines(BTreeSet<String>),
-    Volumes(Vec<VolumeBricks>)
+    Volumes(Vec<VolumeBricks>),
+    Entries(EntryPage)
 );
 
 impl ResponseBody for () {

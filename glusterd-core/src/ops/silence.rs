@@ -28,6 +28,8 @@ pub(super) fn bounded(request: &NodeRequest, until: Instant) -> Instant {
         | NodeRequest::FindOpenFile(_)
         | NodeRequest::FindAnyFile(_)
         | NodeRequest::FindShard(_)
+        | NodeRequest::ListEntries(_)
+        | NodeRequest::FindConflict(_)
         | NodeRequest::FindMember(_)
         | NodeRequest::FindMounts(_)
         | NodeRequest::FindServed(_)

@@ -12,7 +12,7 @@ use super::opt::Reset;
 use super::own::PROMISED;
 use super::set::{PoolOptions, Target, scope};
 use super::user_translator;
-use crate::model::{Kind, Refusal, SCHEDULE, Status, Transport, Volume};
+use crate::model::{Kind, Refusal, SCHEDULE, SHARDING, Status, Transport, Volume};
 
 /// Nobody who puts options back to their defaults means to end snapshots, or to give the volume's room to others.
 const NO_TUNING: [&str; 2] = [SCHEDULE, PROMISED];
@@ -134,7 +134,7 @@ fn is_only_family(volume: &Volume, key: &str) -> bool {
 
 /// Without the option clients see the first shard of each file alone. Stock resets it without a word.
 fn may_hide_shards(volume: &Volume, key: &str) -> bool {
-    key == "features.shard" && volume.options.is_on(key) && volume.status != Status::Created
+    key == SHARDING && volume.options.is_on(key) && volume.status != Status::Created
 }
 
 /// What a reset of `key`, or of all, puts back. Two of them come back after any reset, as stock

@@ -5,7 +5,7 @@
 
 use super::folder_history::FolderHistory;
 use super::supervisor::Supervisor;
-use crate::host::{BRICK_ID_BYTES_MAX, BRICK_ID_FILE, Host, reason};
+use crate::host::{BRICK_ID_BYTES_MAX, BRICK_ID_FILE, Host, NotedBrick, reason};
 use crate::model::{Brick, Kind, Volume};
 use std::io;
 use std::sync::Arc;
@@ -24,50 +24,32 @@ fn brick_id_text(volume: &Volume, brick: &Brick, folder: &str) -> String {
     format!("{} {} {} {}\n{folder}\n", volume.id, brick.id, brick.node, brick.path)
 }
 
-/// What a folder's [`BRICK_ID_FILE`] says.
-#[derive(Debug)]
-struct NotedBrick<'a> {
-    id: &'a str,
-    node: &'a str,
-    path: &'a str,
-    /// Empty in the notes of former builds.
-    folder: &'a str,
+/// Whether the note is of the volume, and of another brick in another place: one with another id, or one that `brick` has replaced.
+fn is_of_other(noted: &NotedBrick<'_>, volume: &Volume, brick: &Brick) -> bool {
+    let is_here = noted.path == brick.path && noted.node == brick.node.to_string();
+    // A snapshot has the notes of its origin, and fragments that are behind are known by their versions.
+    let has_replaced =
+        brick.resets > 0 && brick.mount.is_none() && volume.layout.kind == Kind::Replicate;
+    noted.volume_id == volume.id.to_string() && (noted.id != brick.id || has_replaced) && !is_here
 }
 
-impl<'a> NotedBrick<'a> {
-    /// `None` unless the note is of the volume, and of another brick in another place: one with another id, or one that `brick` has
-    /// replaced.
-    fn other(volume: &Volume, brick: &Brick, text: &'a str) -> Option<NotedBrick<'a>> {
-        let (line, folder) = text.split_once('\n')?;
-        let mut words = line.splitn(4, ' ');
-        words.next().filter(|id| *id == volume.id.to_string())?;
-        let (id, node, path) = (words.next()?, words.next()?, words.next()?);
-        let is_here = path == brick.path && node == brick.node.to_string();
-        // A snapshot has the notes of its origin, and fragments that are behind are known by their versions.
-        let has_replaced =
-            brick.resets > 0 && brick.mount.is_none() && volume.layout.kind == Kind::Replicate;
-        let is_other = (id != brick.id || has_replaced) && !is_here;
-        is_other.then_some(NotedBrick { id, node, path, folder: folder.trim_end() })
-    }
+/// Whether clients would get wrong data from `folder` as the `brick`. The very folder of another brick was moved by mistake,
+/// also within a set: what is to be healed is noted by brick id. A copy of a full brick of the same set was made on purpose.
+fn is_wrong_for(noted: &NotedBrick<'_>, volume: &Volume, brick: &Brick, folder: &str) -> bool {
+    let place = |id: &str| volume.bricks.iter().position(|it| it.id == id);
+    let layout = &volume.layout;
+    let has_other_data = place(noted.id).zip(place(&brick.id)).is_some_and(|(was, here)| {
+        layout.kind == Kind::Disperse
+            || was / layout.leaf() != here / layout.leaf()
+            || layout.is_arbiter(was)
+    });
+    (has_other_data && noted.id != brick.id) || noted.folder == folder
+}
 
-    /// Whether clients would get wrong data from `folder` as the `brick`. The very folder of another brick was moved by mistake,
-    /// also within a set: what is to be healed is noted by brick id. A copy of a full brick of the same set was made on purpose.
-    fn is_wrong_for(&self, volume: &Volume, brick: &Brick, folder: &str) -> bool {
-        let place = |id: &str| volume.bricks.iter().position(|it| it.id == id);
-        let layout = &volume.layout;
-        let has_other_data = place(self.id).zip(place(&brick.id)).is_some_and(|(noted, here)| {
-            layout.kind == Kind::Disperse
-                || noted / layout.leaf() != here / layout.leaf()
-                || layout.is_arbiter(noted)
-        });
-        (has_other_data && self.id != brick.id) || self.folder == folder
-    }
-
-    /// As `HOST:PATH`.
-    fn spec(&self, volume: &Volume) -> String {
-        let beside = volume.bricks.iter().find(|it| it.node.to_string() == self.node);
-        format!("{}:{}", beside.map_or(self.node, |it| &it.host), self.path)
-    }
+/// As `HOST:PATH`.
+fn noted_spec(noted: &NotedBrick<'_>, volume: &Volume) -> String {
+    let beside = volume.bricks.iter().find(|it| it.node.to_string() == noted.node);
+    format!("{}:{}", beside.map_or(noted.node, |it| &it.host), noted.path)
 }
 
 /// The other brick of the volume whose files the folder of `brick` has, as `HOST:PATH`. Waits as long as the disk does.
@@ -84,10 +66,11 @@ pub async fn swapped_with(
         return Ok(None);
     }
     let text = host.text_if_there(&brick_id_file(brick), BRICK_ID_BYTES_MAX).await?;
-    let Some(noted) = NotedBrick::other(volume, brick, &text) else { return Ok(None) };
+    let noted = NotedBrick::parse(&text).filter(|noted| is_of_other(noted, volume, brick));
+    let Some(noted) = noted else { return Ok(None) };
     let folder =
         host.folder_identity(&brick.path).await.unwrap_or_else(|_| noted.folder.to_owned());
-    Ok(noted.is_wrong_for(volume, brick, &folder).then(|| noted.spec(volume)))
+    Ok(is_wrong_for(&noted, volume, brick, &folder).then(|| noted_spec(&noted, volume)))
 }
 
 impl Supervisor {
@@ -193,9 +176,9 @@ mod tests {
     /// For the noted folder itself, and for a copy of it.
     fn is_wrong(volume: &Volume, here: usize, text: &str) -> [bool; 2] {
         let brick = &volume.bricks[here];
-        let noted = NotedBrick::other(volume, brick, text);
+        let noted = NotedBrick::parse(text).filter(|noted| is_of_other(noted, volume, brick));
         ["noted", "copy"]
-            .map(|folder| noted.as_ref().is_some_and(|it| it.is_wrong_for(volume, brick, folder)))
+            .map(|folder| noted.as_ref().is_some_and(|it| is_wrong_for(it, volume, brick, folder)))
     }
 
     #[test]

@@ -187,6 +187,14 @@ macro_rules! through {
                 self.host.file_of_volume(at, but).await
             }
 
+            async fn entries_after(&self, brick: &str, after: &str) -> io::Result<glusterd_core::host::EntryPage> {
+                self.host.entries_after(brick, after).await
+            }
+
+            async fn first_conflict(&self, brick: &str, of: &[glusterd_core::host::BrickEntry]) -> io::Result<Option<String>> {
+                self.host.first_conflict(brick, of).await
+            }
+
             async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>> {
                 self.host.unhealed_file(path, ids).await
             }

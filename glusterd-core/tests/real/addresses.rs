@@ -36,6 +36,21 @@ fn names_may_lead_to_addresses_of_both_families() {
     assert!(checked.out.contains("2 peers found"), "{checked:?}");
 }
 
+/// Clients would reach one process as two bricks.
+#[test]
+fn a_node_at_a_dead_members_address_gets_no_brick_of_the_same_path() {
+    let field = Field::pool(Plan::of(Backend::Local, 4), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.cut_power(3);
+    field.until("node3 is missed", SETTLE, |field| field.connected(1) == 1);
+    field.until("node4 joins", SETTLE, |field| field.gluster(1, "peer probe node4").exit == 0);
+    field.edit_hosts(1, "s/^10.9.3.2 /10.9.4.2 /");
+    let refused = field.gluster(1, "volume add-brick v node{1,2}:/srv/b/w node4:/srv/b/v force");
+    assert!(refused.err.contains("for the brick node3:/srv/b/v as well"), "{refused:?}");
+    field.must(1, "volume replace-brick v node3:/srv/b/v node4:/srv/b/v commit force");
+}
+
 /// The daemons listen on a second address of their network, and the system would call from the first one.
 #[test]
 fn a_pool_with_bind_addresses_is_taken_over() {

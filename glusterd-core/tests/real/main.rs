@@ -20,6 +20,7 @@ mod documents;
 mod events;
 mod field;
 mod findings;
+mod former_bricks;
 mod forming;
 mod hook_scripts;
 mod kill;

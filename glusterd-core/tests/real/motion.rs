@@ -618,6 +618,17 @@ fn fragments_come_back_in_their_former_order_alone() {
         let told = field.gluster(1, &command);
         assert!(told.err.contains("as brick 2 of a set, and is named as brick 1"), "{told:?}");
     }
+    field.must(1, "volume start w");
+    let told =
+        field.gluster(1, "volume replace-brick w node1:/srv/b/w node2:/srv/b/v commit force");
+    assert!(told.err.contains("as brick 2 of a set, and is named as brick 1"), "{told:?}");
+    // As bricks that have run under stock's daemon alone.
+    assert_eq!(field.node(1).sh("rm /srv/b/v/.glusterfs/brick_id").exit, 0);
+    let told = field.gluster(1, &create("v", "node{1,2,3}:/srv/b/v"));
+    assert!(told.err.contains("nothing says which brick of its set it was"), "{told:?}");
+    field.each(&[1, 2, 3], |node| {
+        field.node(node).sh("touch /srv/b/v/.glusterfs-files-are-current")
+    });
     field.must(1, &create("v", "node{1,2,3}:/srv/b/v"));
     field.must(1, "volume start v");
     let read = field.client.sh("mount -t glusterfs node1:/v /mnt/m && cat /mnt/m/probe");

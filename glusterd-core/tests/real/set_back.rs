@@ -239,8 +239,11 @@ fn a_brick_that_was_set_back_is_named_until_it_is_emptied() {
     assert_eq!(told(&field).matches("brick-set-back").count(), 1);
 
     field.must(1, "volume reset-brick v node3:/srv/b/v start");
+    let reset = "volume reset-brick v node3:/srv/b/v node3:/srv/b/v commit force";
+    let refused = field.gluster(1, reset);
+    assert!(refused.err.contains("was set back to an earlier state"), "{refused:?}");
     assert_eq!(node.sh("mv /srv/b/v /srv/b/aside").exit, 0);
-    field.must(1, "volume reset-brick v node3:/srv/b/v node3:/srv/b/v commit force");
+    field.must(1, reset);
     field.until("it is healed", SETTLE, |field| {
         node.sh("cat /srv/b/v/probe").out == "y\n" && !told(field).contains("brick-set-back")
     });

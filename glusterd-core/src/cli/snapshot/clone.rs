@@ -4,6 +4,7 @@
 
 use super::taking::{BrickRefusals, Writers, plan, take};
 use crate::cli::common::CommandArgs;
+use crate::cli::unhealed::why_unhealed;
 use crate::model::{
     Credentials, OptionList, Refusal, SCHEDULE, Status, Volume, VolumeId, VolumeName,
     VolumeSnapshot, errno,
@@ -56,6 +57,18 @@ fn options_of_clone(source: &Volume) -> OptionList {
     options
 }
 
+/// Copies note by brick id which of them is behind, and a clone's bricks get ids of their own. With stock's daemon such a clone is
+/// never healed, and clients read old contents from it.
+async fn refuse_unhealed(cx: &PlanContext<'_>, snapshot: &VolumeSnapshot) -> Result<(), Refusal> {
+    let Some(why) = why_unhealed(cx, &snapshot.volume).await else { return Ok(()) };
+    let (name, volume) = (&snapshot.name, snapshot.parent());
+    Err(Refusal::staged(format!(
+        "In snapshot {name} {why}. A clone would not be healed, and clients would read old data from it. Take another snapshot when \
+         'gluster volume heal {volume} info' lists nothing, or copy the files from a mount of this one: mount -t glusterfs \
+         HOST:/snaps/{name}/{volume} FOLDER"
+    )))
+}
+
 #[async_trait]
 impl Operation for CloneSnapshot {
     fn access(&self) -> Access {
@@ -69,6 +82,7 @@ impl Operation for CloneSnapshot {
         let source = &snapshot.volume;
         let unfit = format!("No snapshot can be taken of all bricks of snapshot {}", snapshot.name);
         let mut new = plan(cx, source, &BrickRefusals { down: Some(DOWN), unfit }).await?;
+        refuse_unhealed(cx, snapshot).await?;
         take(cx, source, &new, Writers::None).await?;
         for (number, brick) in new.bricks.iter_mut().enumerate() {
             brick.id = format!("{name}-client-{number}");

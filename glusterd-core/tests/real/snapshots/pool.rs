@@ -68,6 +68,31 @@ fn a_snapshot_shows_one_moment() {
     }
 }
 
+/// With stock's daemon the clone's copies get other ids, and none is known to be behind any more.
+#[test]
+fn only_a_healed_snapshot_is_cloned() {
+    let field = field();
+    field.must(1, "volume set v cluster.self-heal-daemon off");
+    field.must(1, "volume reset-brick v node3:/srv/b1/brick start");
+    super::must(&field.client, "echo y > /mnt/m/probe && umount /mnt/m");
+    field.must(1, "volume start v force");
+    let clone = |name: &str| {
+        field.must(1, &format!("snapshot create {name} v no-timestamp"));
+        field.must(1, &format!("snapshot activate {name}"));
+        field.gluster(1, &format!("snapshot clone c {name}"))
+    };
+    let refused = clone("s");
+    assert!(refused.err.contains("the copy on node3 lacks changes"), "{refused:?}");
+    let read = "mount -t glusterfs node3:/snaps/s/v /mnt/m && cat /mnt/m/probe";
+    assert_eq!(super::must(&field.client, read).out, "y\n");
+    field.must(1, "volume set v cluster.self-heal-daemon on");
+    field.until("it is healed", SETTLE, |field| {
+        field.gluster(1, "volume heal v");
+        field.must(1, "volume heal v info").matches("entries: 0").count() == 3
+    });
+    assert_eq!(clone("t").exit, 0);
+}
+
 #[test]
 fn what_a_node_missed_is_done_when_it_returns() {
     let field = field();

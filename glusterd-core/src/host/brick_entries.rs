@@ -1,0 +1,234 @@
+//! The files and folders of a brick, page by page, and whether another brick has their names. Looking changes nothing.
+//!
+//! Facts: each set of a volume has every folder, under the same `trusted.gfid`, and one set has each file. Other sets may have a
+//! link file of that name, whose mode is the sticky bit alone (xlators/cluster/dht, v10.3).
+
+use super::former_files::is_of_volume;
+use super::heal_index::path_of;
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, percent_encode};
+use rustix::io::Errno;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::fs::Metadata;
+use std::io::{self, ErrorKind};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Component, Path, PathBuf};
+use uuid::Uuid;
+
+/// A page travels through the coordination service, so it ends after so many entries or bytes of their paths.
+const PAGE_ENTRIES_MAX: usize = 4000;
+const PAGE_BYTES_MAX: usize = 128 << 10;
+const LINK_FILE_MODE: u32 = 0o1000;
+const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+
+/// A file or folder of a brick.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BrickEntry {
+    /// Below the brick's root, without a leading slash. Bytes that are no printable ASCII are percent-encoded.
+    pub path: String,
+    /// The gfid of a folder; nil if it has none yet. `None` for anything else.
+    pub folder: Option<Uuid>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EntryPage {
+    /// In the order of their paths, so each folder comes before what it holds.
+    pub entries: Vec<BrickEntry>,
+    /// The path after which the next page begins. `None` on the last page.
+    pub last: Option<String>,
+}
+
+/// The entries of `brick` whose paths come after `after`; the empty path comes first. Link files are left out.
+///
+/// # Errors
+/// A folder or file cannot be read, or `after` leads out of the brick.
+pub(super) fn entries_after(brick: &str, after: &str) -> io::Result<EntryPage> {
+    let (root, after) = (Path::new(brick), decoded(after)?);
+    let mut waiting = BTreeSet::new();
+    for folder in after.ancestors() {
+        // The slash that an empty path adds follows a link in the place of the root, as the brick's process does.
+        if root.join(folder).symlink_metadata()?.is_dir() {
+            add_children(&mut waiting, root, folder, &after)?;
+        }
+    }
+    let (mut entries, mut seen, mut bytes) = (Vec::new(), 0, 0);
+    while let Some(path) = waiting.pop_first() {
+        let entry = entry_at(root, &path)?;
+        if entry.as_ref().is_some_and(|it| it.folder.is_some()) {
+            add_children(&mut waiting, root, &path, &after)?;
+        }
+        (seen, bytes) = (seen + 1, bytes + entry.as_ref().map_or(0, |it| it.path.len()));
+        entries.extend(entry);
+        if seen == PAGE_ENTRIES_MAX || bytes >= PAGE_BYTES_MAX {
+            return Ok(EntryPage { entries, last: Some(encoded(&path)) });
+        }
+    }
+    Ok(EntryPage { entries, last: None })
+}
+
+/// Keeps as many paths as a page can have, so that memory is bounded however large the folder is.
+fn add_children(
+    waiting: &mut BTreeSet<PathBuf>,
+    root: &Path,
+    folder: &Path,
+    after: &Path,
+) -> io::Result<()> {
+    let is_root = folder.as_os_str().is_empty();
+    for child in std::fs::read_dir(root.join(folder))? {
+        let name = child?.file_name();
+        let path = folder.join(&name);
+        if path.as_path() > after && (!is_root || is_of_volume(&name)) {
+            waiting.insert(path);
+        }
+        if waiting.len() > PAGE_ENTRIES_MAX {
+            waiting.pop_last();
+        }
+    }
+    Ok(())
+}
+
+/// The path of the first of another set's `entries` that cannot be in one volume with `brick`: the name is taken, other than by
+/// the same folder, or the folder has another name here.
+///
+/// # Errors
+/// One of them cannot be looked up, or leads out of the brick.
+pub(super) fn first_conflict(brick: &str, entries: &[BrickEntry]) -> io::Result<Option<String>> {
+    for entry in entries {
+        let here = entry_at(Path::new(brick), &decoded(&entry.path)?)?;
+        let is_conflict = match (entry.folder, here.map(|it| it.folder)) {
+            (Some(theirs), Some(Some(own))) => theirs != own && !theirs.is_nil() && !own.is_nil(),
+            (_, Some(_)) => true,
+            (Some(theirs), None) => metadata(Path::new(&path_of(brick, theirs)))?.is_some(),
+            (None, None) => false,
+        };
+        if is_conflict {
+            return Ok(Some(entry.path.clone()));
+        }
+    }
+    Ok(None)
+}
+
+/// `None`: there is nothing, or a link file.
+fn entry_at(root: &Path, path: &Path) -> io::Result<Option<BrickEntry>> {
+    let whole = root.join(path);
+    let is_link_file = |it: &Metadata| it.is_file() && it.mode() & 0o7777 == LINK_FILE_MODE;
+    let Some(about) = metadata(&whole)?.filter(|it| !is_link_file(it)) else { return Ok(None) };
+    let folder = about.is_dir().then(|| gfid_of(&whole)).transpose()?;
+    Ok(Some(BrickEntry { path: encoded(path), folder }))
+}
+
+fn metadata(path: &Path) -> io::Result<Option<Metadata>> {
+    match path.symlink_metadata() {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            Ok(None)
+        }
+        found => found.map(Some),
+    }
+}
+
+fn gfid_of(folder: &Path) -> io::Result<Uuid> {
+    let mut gfid = [0; 16];
+    match rustix::fs::lgetxattr(folder, "trusted.gfid", &mut gfid) {
+        Ok(_) | Err(Errno::NODATA | Errno::NOENT) => Ok(Uuid::from_bytes(gfid)),
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn encoded(path: &Path) -> String {
+    percent_encode(path.as_os_str().as_bytes(), ESCAPED).to_string()
+}
+
+fn decoded(path: &str) -> io::Result<PathBuf> {
+    let path = PathBuf::from(OsString::from_vec(percent_decode_str(path).collect()));
+    match path.components().all(|part| matches!(part, Component::Normal(_))) {
+        true => Ok(path),
+        false => Err(ErrorKind::InvalidInput.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::ffi::OsStr;
+    use std::os::unix::fs::PermissionsExt;
+
+    struct TestBrick(tempfile::TempDir);
+
+    impl TestBrick {
+        fn new() -> TestBrick {
+            TestBrick(tempfile::tempdir().unwrap())
+        }
+
+        fn root(&self) -> &str {
+            self.0.path().to_str().unwrap()
+        }
+
+        fn file(&self, path: impl AsRef<Path>, mode: u32) -> &TestBrick {
+            let path = self.0.path().join(path);
+            std::fs::write(&path, "").unwrap();
+            std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
+            self
+        }
+
+        fn folder(&self, path: &str, gfid: u8) -> &TestBrick {
+            let (path, flags) = (self.0.path().join(path), rustix::fs::XattrFlags::empty());
+            std::fs::create_dir(&path).unwrap();
+            rustix::fs::lsetxattr(&path, "trusted.gfid", &[gfid; 16], flags).unwrap();
+            let link = PathBuf::from(path_of(self.root(), Uuid::from_bytes([gfid; 16])));
+            std::fs::create_dir_all(link.parent().unwrap()).unwrap();
+            std::os::unix::fs::symlink(path, link).unwrap();
+            self
+        }
+
+        fn conflict_with(&self, other: &TestBrick) -> Option<String> {
+            first_conflict(other.root(), &entries_after(self.root(), "").unwrap().entries).unwrap()
+        }
+    }
+
+    #[test]
+    fn pages_have_each_entry_once() {
+        let brick = TestBrick::new();
+        brick.folder("a", 1).folder("a/b", 2).folder("a.b", 3).file("z", 0o644);
+        let mut made = Vec::from(["a", "a/b", "a.b", "z"].map(String::from));
+        // The first page ends inside `a/b`, and `a.b` sorts before that as a text and after it as a path.
+        for n in 0..PAGE_ENTRIES_MAX + 10 {
+            made.push(format!("a/b/{n}"));
+            brick.file(format!("a/b/{n}"), 0o644);
+        }
+        let first = entries_after(brick.root(), "").unwrap();
+        let second = entries_after(brick.root(), &first.last.unwrap()).unwrap();
+        assert_eq!((first.entries.len(), second.last), (PAGE_ENTRIES_MAX, None));
+        let listed = first.entries.into_iter().chain(second.entries).map(|it| it.path);
+        made.sort_by_key(|it| PathBuf::from(it));
+        assert_eq!(Vec::from_iter(listed), made);
+    }
+
+    #[test]
+    fn sets_share_folders_and_link_files_alone() {
+        let (one, other) = (TestBrick::new(), TestBrick::new());
+        one.folder("d", 1).file("d/mine", 0o644).file("d/yours", LINK_FILE_MODE).folder("gone", 2);
+        other.folder("d", 1).file("d/yours", 0o644).file("d/mine", LINK_FILE_MODE);
+        assert_eq!(one.conflict_with(&other), None);
+        other.folder("renamed", 2);
+        assert_eq!(one.conflict_with(&other).as_deref(), Some("gone"));
+        one.folder("e", 3);
+        other.folder("e", 4);
+        assert_eq!(one.conflict_with(&other).as_deref(), Some("e"));
+        for brick in [&one, &other] {
+            brick.file(OsStr::from_bytes(b"d/\xe9t\n%"), 0o644);
+        }
+        assert_eq!(one.conflict_with(&other).as_deref(), Some("d/%E9t%0A%25"));
+    }
+
+    #[test]
+    fn no_path_leads_out_of_the_brick() {
+        let brick = TestBrick::new();
+        for path in ["/etc", "../x", "a/%2E%2E/%2E%2E"] {
+            let entry = BrickEntry { path: path.into(), folder: None };
+            assert!(first_conflict(brick.root(), &[entry]).is_err(), "{path}");
+            assert!(entries_after(brick.root(), path).is_err(), "{path}");
+        }
+    }
+}
