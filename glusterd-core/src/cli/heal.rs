@@ -5,6 +5,7 @@
 
 use super::common::{CommandArgs, PoolStatus, handler_volume, some_holders};
 use super::set::SetVolume;
+use super::unhealed::why_unhealed;
 use crate::model::{Brick, BrickSpec, Kind, NodeId, Refusal, Volume};
 use crate::ops::{
     Access, CLI_LONG_TIMEOUT, CallService, Commit, NodeError, Operation, PlanContext,
@@ -31,6 +32,9 @@ pub mod op {
     pub const GRANULAR_ENABLE: u32 = 15;
     pub const GRANULAR_DISABLE: u32 = 16;
 }
+
+/// In a request for granular healing that does not come from stock's CLI, which looks by itself whether files wait to be healed.
+pub const IF_HEALED: &str = "if-healed";
 
 /// HEAL_VOLUME.
 pub struct Heal {
@@ -198,6 +202,15 @@ impl Operation for Heal {
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let volume = handler_volume(cx.view, &self.volume)?;
         let switch = self.switch(volume)?;
+        if self.request.contains(IF_HEALED)
+            && let Some(why) = why_unhealed(cx, volume).await
+        {
+            return Err(Refusal::staged(format!(
+                "In volume {0} {why}. Granular healing would pass over names that changed before it was on. Wait until 'gluster \
+                 volume heal {0} info' lists nothing.",
+                volume.name
+            )));
+        }
         let mut results = Vec::new();
         let commit = match switch {
             Some((key, value)) => {

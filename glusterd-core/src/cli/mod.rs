@@ -64,7 +64,7 @@ mod wish;
 
 pub use bitrot::op as bitrot_form;
 pub use client_work::{HEAL_TOOL, OUTPUT, QUOTA_USAGE, REPLICATION_KEYS};
-pub use heal::op as heal_form;
+pub use heal::{IF_HEALED, op as heal_form};
 pub use hosts::refuse_unknown_host;
 pub use quota::form as quota_form;
 pub use rename_node::RENAME_NODE;

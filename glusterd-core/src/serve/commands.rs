@@ -4,6 +4,7 @@ use super::precondition::{IfUnchanged, VolumeTag};
 use crate::cli::{CommandRow, ROWS, snapshot_form};
 use crate::model::{Refusal, SCHEDULE, VolumeName, daemon_port};
 use crate::ops::{Engine, Operation};
+use crate::options::user_translator;
 use crate::rpc::Dict;
 use crate::rpc::cli::CliProc;
 use crate::store::history::ChangeAuthor;
@@ -147,7 +148,7 @@ impl GivenCommand {
         if key == SCHEDULE {
             return Ok(GivenCommand::with_option(volume, key, "off"));
         }
-        if key.starts_with("user.") {
+        if key.starts_with("user.") && user_translator(key).is_none() {
             let text = format!(
                 "No command takes {key} away from {volume}: 'gluster volume set {volume} {key} VALUE' gives it another value"
             );

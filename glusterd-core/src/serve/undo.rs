@@ -3,7 +3,7 @@
 //! Nothing is undone that would take bricks or files away, nor what somebody has gone on from.
 
 use super::commands::{Commands, GivenCommand};
-use crate::cli::{SNAPSHOT_SETTINGS, bitrot_form, heal_form};
+use crate::cli::{IF_HEALED, SNAPSHOT_SETTINGS, bitrot_form, heal_form};
 use crate::model::{Refusal, SNAPSHOT_MOUNTS, boolean};
 use crate::options::MASTERS;
 use crate::rpc::cli::CliProc;
@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 const BITROT: &str = "features.bitrot";
+const SHARED_STORAGE_SWITCH: &str = "cluster.enable-shared-storage";
 const SCRUB: &str = "features.scrub";
 
 /// What undoing comes to.
@@ -150,6 +151,10 @@ fn step(view: &View, difference: &Difference) -> Result<GivenCommand, Refusal> {
         (ALL, key) => Err(no(format!(
             "{key} was set for every volume, whatever each of them had: set it anew for those that you mean"
         ))),
+        ("", SHARED_STORAGE_SWITCH) if after.is_some() => Err(no(format!(
+            "The shared storage comes and goes with its files, by 'gluster volume set all {SHARED_STORAGE_SWITCH} enable' and \
+             'disable' alone"
+        ))),
         ("", key) => {
             is_as_left(view.global.options.value(key), "The pool", key, after)?;
             let of_snapshots = SNAPSHOT_SETTINGS.iter().find(|(known, ..)| *known == key);
@@ -255,7 +260,9 @@ fn by_own_command(name: &str, key: &str, before: Option<&str>) -> Option<GivenCo
     let is_on = before.and_then(boolean) == Some(true);
     Some(match (key, before) {
         ("cluster.granular-entry-heal", Some(_)) => match is_on {
-            true => heal("granular-entry-heal enable", heal_form::GRANULAR_ENABLE),
+            true => {
+                heal("granular-entry-heal enable", heal_form::GRANULAR_ENABLE).with(IF_HEALED, 1)
+            }
             false => heal("granular-entry-heal disable", heal_form::GRANULAR_DISABLE),
         },
         (BITROT, _) if is_on => bitrot("enable", bitrot_form::ENABLE),
@@ -332,10 +339,13 @@ mod tests {
         let set = |volume: &mut Volume| {
             volume.options.set("user.snapshots", "hourly=2");
             volume.options.set("user.mark", "1");
+            volume.options.set("user.xlator.hoge", "posix");
         };
         let off = Ok("volume set v user.snapshots off");
         check(set, [Some("user.snapshots"), None, Some("hourly=2")], off);
         check(set, [Some("user.mark"), None, Some("1")], Err("No command takes user.mark away"));
+        let translator = [Some("user.xlator.hoge"), None, Some("posix")];
+        check(set, translator, Ok("volume reset v user.xlator.hoge"));
         let back = |what: &str, before: Option<&str>| {
             let view = sample::with_global(sample::view(vec![]), what, "7");
             let (volume, before) = (String::new(), before.map(str::to_owned));
@@ -350,6 +360,16 @@ mod tests {
         let activate = "snapshot config activate-on-create disable";
         assert_eq!(back("snap-activate-on-create", None), activate);
         assert_eq!(back("cluster.x", None), "volume reset all cluster.x");
+    }
+
+    /// Its hook script would delete the volume.
+    #[test]
+    fn the_shared_storage_is_not_switched_off() {
+        let view = sample::with_global(sample::view(vec![]), SHARED_STORAGE_SWITCH, "enable");
+        let (before, after) = (Some("disable".into()), Some("enable".into()));
+        let change =
+            Difference { volume: String::new(), what: SHARED_STORAGE_SWITCH.into(), before, after };
+        assert!(step(&view, &change).is_err_and(|no| no.text.contains("with its files")));
     }
 
     #[test]

@@ -6,6 +6,7 @@ use super::sandbox::{Kind, Sandbox};
 use super::writer::Writer;
 
 const NODES: [usize; 3] = [1, 2, 3];
+const UNDO_LAST: &str = r#"glusterd undo --yes $(glusterd history --json | python3 -c 'import json,sys; print(json.load(sys.stdin)[0]["revision"])')"#;
 const SUMS: &str = "cd /mnt/m && sha256sum f*";
 
 fn pool() -> Field {
@@ -227,10 +228,7 @@ fn a_reset_is_undone_with_the_options_of_other_commands() {
     let sandbox = Sandbox::started(Kind::Ours);
     sandbox.must("volume create v replica 3 node1:/srv/b/{a,b,c} force");
     sandbox.must("volume start v");
-    let undo_last = || {
-        let last = "glusterd history --json | python3 -c 'import json,sys; print(json.load(sys.stdin)[0][\"revision\"])'";
-        sandbox.sh(&format!("glusterd undo $({last}) --yes"))
-    };
+    let undo_last = || sandbox.sh(UNDO_LAST);
     let options = || {
         let info = sandbox.must("volume info v").replace("heal: enable", "heal: on");
         let mut lines: Vec<String> = info.lines().map(str::to_owned).collect();
@@ -263,6 +261,20 @@ fn a_reset_is_undone_with_the_options_of_other_commands() {
     }
     sandbox.must("volume quota v enable");
     assert!(undo_last().err.contains("'gluster volume quota v enable' and 'disable' alone"));
+}
+
+/// Stock's CLI refuses that by itself.
+#[test]
+fn no_undo_turns_granular_healing_on_while_a_copy_is_behind() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    field.must(1, "volume heal v granular-entry-heal disable");
+    field.must(1, "volume reset-brick v node3:/srv/b/v start");
+    assert_eq!(field.client.sh("rm /mnt/m/probe && touch /mnt/m/new").exit, 0);
+    let refused = field.node(1).sh(UNDO_LAST);
+    assert!(refused.err.contains("the copy on node3 lacks changes"), "{refused:?}");
 }
 
 /// Stock's daemon takes them, and cannot read its files afterwards.
