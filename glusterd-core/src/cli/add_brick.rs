@@ -82,7 +82,11 @@ impl AddBrick {
                      subvolumes need {needed}."
                 ))
             }
-            _ => Ok(Layout { kind: Kind::Replicate, replica, arbiter: self.arbiter, ..layout }),
+            _ => {
+                let after =
+                    Layout { kind: Kind::Replicate, replica, arbiter: self.arbiter, ..layout };
+                after.check_counts().map(|()| after).map_err(Refusal::handler)
+            }
         }
     }
 

@@ -43,8 +43,10 @@ impl CreateVolume {
             return Err(Refusal::handler("Operation failed"));
         }
         let bricks = parse_bricks(&bricks, count)?;
+        let layout = parse_layout(dict, kind)?;
+        layout.check_counts().map_err(Refusal::handler)?;
         Ok(CreateVolume {
-            layout: parse_layout(dict, kind)?,
+            layout,
             transport: Transport::parse(&transport).unwrap_or(Transport::TcpRdma),
             thin_arbiter: parse_thin_arbiter(dict)?,
             force: args.force(),
@@ -54,7 +56,7 @@ impl CreateVolume {
     }
 
     fn volume(&self, cx: &PlanContext<'_>, placed: &[PlacedBrick]) -> Result<Volume, Refusal> {
-        let name = VolumeName::parse(&self.volume)
+        let name = VolumeName::parse_new(&self.volume)
             .ok_or_else(|| Refusal::staged(format!("Volume name {} is not valid", self.volume)))?;
         let [id, user, password, _] = cx.fresh;
         let mut volume = Volume {
@@ -196,6 +198,25 @@ mod tests {
     use crate::ops::{HostFacts, NodeRequest, NodeResponse};
     use crate::options::NodeFacts;
     use crate::supervise::sample;
+
+    /// As the HTTP API passes them on.
+    #[test]
+    fn counts_that_stocks_cli_refuses_are_refused() {
+        let is_taken = |kind: &str, counts: [(&str, &str); 2]| {
+            let pairs = [("volname", "v"), ("count", "1"), ("type", kind), ("transport", "tcp")];
+            let pairs = pairs.into_iter().chain([("bricks", " h:/b"), ("force", "0")]);
+            CreateVolume::parse(&pairs.chain(counts).collect()).is_ok()
+        };
+        let copies =
+            |all, arbiters| is_taken("2", [("replica-count", all), ("arbiter-count", arbiters)]);
+        assert!(copies("3", "1") && copies("2", "0"));
+        assert!(!copies("2", "1") && !copies("1", "1") && !copies("4", "1") && !copies("3", "2"));
+        let fragments =
+            |all, spare| is_taken("4", [("disperse-count", all), ("redundancy-count", spare)]);
+        assert!(fragments("3", "1") && fragments("5", "2"));
+        assert!(!fragments("3", "0") && !fragments("3", "2") && !fragments("4", "2"));
+        assert!(VolumeName::parse_new("all").is_none() && VolumeName::parse_new("all2").is_some());
+    }
 
     /// Debian's GlusterFS has none, and no brick would start.
     #[test]

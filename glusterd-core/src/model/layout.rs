@@ -77,6 +77,23 @@ impl Layout {
         bricks / self.leaf()
     }
 
+    /// Stock's CLI sends no other counts; the HTTP API may.
+    ///
+    /// # Errors
+    /// GlusterFS would lose writes with these counts, or not mount the volume.
+    pub fn check_counts(&self) -> Result<(), &'static str> {
+        if self.arbiter > 0 && (self.arbiter, self.replica) != (1, 3) {
+            return Err(
+                "For arbiter configuration, replica count must be 3 and arbiter count must be 1",
+            );
+        }
+        let fits = (1..self.disperse.div_ceil(2)).contains(&self.redundancy);
+        match self.kind != Kind::Disperse || fits {
+            true => Ok(()),
+            false => Err("redundancy must be at least 1, and less than half of the disperse count"),
+        }
+    }
+
     /// Whether brick number `index` (from 0) is an arbiter.
     pub fn is_arbiter(&self, index: usize) -> bool {
         self.arbiter > 0 && (index + 1).is_multiple_of(self.leaf())

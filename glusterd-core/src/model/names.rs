@@ -23,6 +23,14 @@ impl VolumeName {
             (1..=255).contains(&text.len()) && !text.starts_with('-') && text.bytes().all(legal);
         ok.then(|| VolumeName(text.into()))
     }
+
+    /// For a new volume: not a word that commands or volfiles would take for something else.
+    pub fn parse_new(text: &str) -> Option<VolumeName> {
+        const OF_COMMANDS: &str = "all force help description auto-delete activate-on-create snap-max-hard-limit snap-max-soft-limit";
+        const OF_VOLFILES: &str = "volume end-volume type option subvolumes volume_not_in_ring";
+        let mut reserved = OF_COMMANDS.split(' ').chain(OF_VOLFILES.split(' '));
+        VolumeName::parse(text).filter(|_| reserved.all(|word| word != text))
+    }
 }
 
 /// Letters, digits, `_`, `-` and, for the time of its making, `.`; 1 to 255 bytes, as a folder has the same

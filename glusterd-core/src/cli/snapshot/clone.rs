@@ -77,7 +77,7 @@ impl Operation for CloneSnapshot {
 
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let snapshot = self.check(cx.view)?;
-        let name = VolumeName::parse(&self.name)
+        let name = VolumeName::parse_new(&self.name)
             .ok_or_else(|| Refusal::staged(format!("Volume name {} is not valid", self.name)))?;
         let source = &snapshot.volume;
         let unfit = format!("No snapshot can be taken of all bricks of snapshot {}", snapshot.name);

@@ -52,7 +52,8 @@ pub async fn list(pool: PoolToRead, Named(name): Named) -> JsonResult<Vec<Option
 
 /// Set options, and reset those that are null; 'all' is for every volume
 ///
-/// Those with a value are set by one command, which is done as a whole or not at all; then the others go one by one.
+/// Those with a value are set by one command, which is done as a whole or not at all; then the others go one by one. For
+/// 'all' each option is a command of its own.
 #[utoipa::path(patch, path = "/volumes/{name}/options", tag = "volumes", operation_id = "set_options",
     params(("name" = String, Path), IfMatch),
     request_body = BTreeMap<String, Option<String>>,
@@ -81,7 +82,7 @@ pub async fn change(
     Ok(now.into_response())
 }
 
-/// One command for all values, and one for each option that goes.
+/// One command for all values of a volume, and one for each option that goes.
 ///
 /// # Errors
 /// There is no command that takes one of them away. Known before anything is changed.
@@ -92,11 +93,13 @@ fn changes(
     let set: Vec<(&String, &String)> =
         options.iter().filter_map(|(key, value)| Some((key, value.as_ref()?))).collect();
     let mut commands = Vec::new();
-    if !set.is_empty() {
+    // 'volume set all' passes over all values but its first.
+    let at_once = if name == ALL { 1 } else { set.len().max(1) };
+    for set in set.chunks(at_once) {
         let pairs: String = set.iter().map(|(key, value)| format!(" {key} {value}")).collect();
         let words = format!("volume set {name}{pairs}");
         let mut given = GivenCommand::new(CliProc::SET_VOLUME, words, &[("volname", name)]);
-        for (number, (key, value)) in (1..).zip(&set) {
+        for (number, (key, value)) in (1..).zip(set) {
             given = given.with(&format!("key{number}"), key).with(&format!("value{number}"), value);
         }
         commands.push(given.with("count", 2 * set.len()));
@@ -105,4 +108,18 @@ fn changes(
         commands.push(GivenCommand::without_option(name, key)?);
     }
     Ok(commands)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_value_for_all_is_a_command() {
+        let options = ["a", "b"].map(|key| (key.to_owned(), Some("1".to_owned()))).into();
+        let words =
+            |name| Vec::from_iter(changes(name, &options).unwrap().into_iter().map(|it| it.words));
+        assert_eq!(words("v"), ["volume set v a 1 b 1"]);
+        assert_eq!(words(ALL), ["volume set all a 1", "volume set all b 1"]);
+    }
 }
