@@ -241,8 +241,10 @@ fn a_module_names_only_modules_below_it() {
         for named in modules_named(&source.code).difference(&macros) {
             match floor(named) {
                 Some(other) if other <= own => {}
-                Some(_) => faults
-                    .push(format!("{}: {module} names {named}, which is above it", source.name)),
+                Some(_) => faults.push(format!(
+                    "{}: {module} names {named}, which comes after it in MODULES",
+                    source.name
+                )),
                 None => faults.push(format!("{}: crate::{named} is no module", source.name)),
             }
         }
