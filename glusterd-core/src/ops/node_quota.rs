@@ -347,6 +347,10 @@ mod tests {
         let is_ended = |crawl_of: &std::path::Path| {
             let mut sleeper = std::process::Command::new(&stranger);
             let mut child = sleeper.arg("60").env("QUOTA_CRAWL", crawl_of).spawn().unwrap();
+            // The kernel shows a new program's environment a moment after `spawn` has returned.
+            while std::fs::read(format!("/proc/{}/environ", child.id())).unwrap().is_empty() {
+                std::thread::sleep(Duration::from_millis(1));
+            }
             std::fs::write(&pid_file, child.id().to_string()).unwrap();
             std::process::Command::new("/bin/sh")
                 .args(["-c", END])
