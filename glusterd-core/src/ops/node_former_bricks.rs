@@ -47,7 +47,7 @@ impl LocalNode {
         if volume.status != Status::Created || volume.options.is_on(SHARDING) {
             return Ok(());
         }
-        // A brick that cannot be read does not start, and that is told in stock's words.
+        // An error passes, so that a forced start can bring up the other bricks.
         let Ok(Some(_)) = self.find_shard(&brick.path).await else { return Ok(()) };
         Err(Refusal::staged(format!(
             "{} has shards. Without {SHARDING} clients would read large files cut short, and lose what they append. First: gluster \
