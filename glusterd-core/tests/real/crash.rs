@@ -150,7 +150,7 @@ fn killed_at_any_moment_every_operation_is_whole() {
     let bricks = "pgrep -f -- '--volfile-id keep[.]' | sort";
     let keepers = sandbox.sh(bricks).out;
     assert_eq!(keepers.lines().count(), 3);
-    let writer = Writer::begin(&sandbox);
+    let writer = Writer::begin_fast(&sandbox);
 
     let mut random = Random(SEED);
     let mut before = State::Absent;

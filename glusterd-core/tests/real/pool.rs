@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::sandbox::{Done, Kind, Sandbox};
+use super::sandbox::{Done, Kind, Sandbox, pause_in_wait};
 
 /// Processes, elections and sessions have this long on a busy machine.
 const SETTLE: Duration = Duration::from_secs(120);
@@ -80,10 +80,10 @@ impl Pool {
     }
 
     pub fn until(&self, what: &str, mut ask: impl FnMut(&Pool) -> bool) {
-        let end = Instant::now() + SETTLE;
+        let begun = Instant::now();
         while !ask(self) {
-            assert!(Instant::now() < end, "not within {SETTLE:?}: {what}\n{}", self.logs());
-            std::thread::sleep(Duration::from_millis(50));
+            assert!(begun.elapsed() < SETTLE, "not within {SETTLE:?}: {what}\n{}", self.logs());
+            pause_in_wait(begun);
         }
     }
 

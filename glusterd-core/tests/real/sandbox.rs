@@ -274,10 +274,10 @@ impl Sandbox {
 
     /// Asks again and again until the answer is yes, `limit` at most.
     pub fn until(&self, what: &str, limit: Duration, mut ask: impl FnMut(&Sandbox) -> bool) {
-        let end = Instant::now() + limit;
+        let begun = Instant::now();
         while !ask(self) {
-            assert!(Instant::now() < end, "not within {limit:?}: {what}\n{}", self.log_tail());
-            std::thread::sleep(Duration::from_millis(50));
+            assert!(begun.elapsed() < limit, "not within {limit:?}: {what}\n{}", self.log_tail());
+            pause_in_wait(begun);
         }
     }
 }
@@ -289,6 +289,13 @@ impl Drop for Sandbox {
         let _ = nix::sys::signal::kill(init, nix::sys::signal::Signal::SIGKILL);
         let _ = self.outer.wait();
     }
+}
+
+/// Sleeps between two questions of a wait, for an eighth of the time since it has `begun`. Each question
+/// starts several processes, so a long wait at a fixed short pause would take a processor from other tests.
+pub fn pause_in_wait(begun: Instant) {
+    let pause = begun.elapsed() / 8;
+    std::thread::sleep(pause.clamp(Duration::from_millis(100), Duration::from_secs(1)));
 }
 
 /// Where our daemon lies: the one this test was built with, or another build's, say a release's.

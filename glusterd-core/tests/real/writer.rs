@@ -1,14 +1,15 @@
-//! A client that writes and reads without a pause, and remembers every error and the longest wait.
+//! A client that writes and reads all the time, and remembers every error and the longest wait.
 
 use std::process::Child;
 use std::time::Duration;
 
 use super::sandbox::Sandbox;
 
-/// Until `/run/io.stop` exists. Each file has to hold what was written to it forty rounds before.
+/// Runs until `/run/io.stop` exists, and takes the pause after a round in milliseconds.
+/// Each file has to hold what was written to it forty rounds before.
 /// `/run/io.count` holds the number of rounds and the longest of them in microseconds.
 const LOOP: &str = r#"
-import os, time
+import os, sys, time
 
 written, count, longest = {}, 0, 0
 errors = open('/run/io.errors', 'w', buffering=1)
@@ -36,18 +37,28 @@ while not os.path.exists('/run/io.stop'):
     with open('/run/io.new', 'w') as file:
         file.write(f'{count} {int(longest * 1000000)}')
     os.rename('/run/io.new', '/run/io.count')
-    time.sleep(0.02)
+    time.sleep(int(sys.argv[1]) / 1000)
 "#;
 
 pub struct Writer(Child);
 
 impl Writer {
-    /// Begins on the file system at `/mnt/m`; returns once it writes.
+    /// Begins on the file system at `/mnt/m`, with up to ten rounds a second; returns once it writes.
     pub fn begin(client: &Sandbox) -> Writer {
+        Writer::pausing(client, 100)
+    }
+
+    /// The same with up to fifty rounds a second, for tests that strike at random moments. On three
+    /// copies this takes most of a processor.
+    pub fn begin_fast(client: &Sandbox) -> Writer {
+        Writer::pausing(client, 20)
+    }
+
+    fn pausing(client: &Sandbox, pause_ms: u32) -> Writer {
         client.sh("rm -f /run/io.*");
         std::fs::write(client.path("/run/writer.py"), LOOP).unwrap();
         // The time limit of one command does not fit this one.
-        let child = client.spawn("exec setsid python3 /run/writer.py &");
+        let child = client.spawn(&format!("exec setsid python3 /run/writer.py {pause_ms} &"));
         client.until("the first rounds", Duration::from_secs(30), |client| {
             client.path("/run/io.count").exists()
         });

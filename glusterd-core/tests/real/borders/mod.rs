@@ -75,7 +75,7 @@ impl Walk {
     }
 
     fn go(&mut self, count: u64) {
-        let writer = Writer::begin(&self.field.client);
+        let writer = Writer::begin_fast(&self.field.client);
         for (at, step) in steps(self.seed, count).into_iter().enumerate() {
             println!("seed {}, step {at}: {step:?}", self.seed);
             let begun = Instant::now();

@@ -12,7 +12,7 @@ use std::process::Child;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::sandbox::{Done, Kind, Sandbox};
+use super::sandbox::{Done, Kind, Sandbox, pause_in_wait};
 use super::service::{ETCD, Service, ZOOKEEPER};
 use wires::{CENTER, Wires};
 pub use wires::{CLIENT, FLOATING, address};
@@ -317,7 +317,7 @@ impl Field {
         let begun = Instant::now();
         while !ask(self) {
             assert!(begun.elapsed() < limit, "not within {limit:?}: {what}\n{}", self.logs());
-            thread::sleep(Duration::from_millis(100));
+            pause_in_wait(begun);
         }
         if begun.elapsed() > WORTH_SAYING {
             println!("{what}: after {:?}", begun.elapsed());

@@ -86,13 +86,13 @@ impl Field {
 }
 
 fn until_none(disagreement: impl Fn() -> Option<String>) -> Result<(), String> {
-    let end = std::time::Instant::now() + super::SETTLE;
+    let begun = std::time::Instant::now();
     loop {
         let Some(why) = disagreement() else { return Ok(()) };
-        if std::time::Instant::now() > end {
+        if begun.elapsed() > super::SETTLE {
             return Err(why);
         }
-        std::thread::sleep(std::time::Duration::from_millis(200));
+        crate::sandbox::pause_in_wait(begun);
     }
 }
 

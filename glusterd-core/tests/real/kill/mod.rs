@@ -60,7 +60,7 @@ fn field(backend: Backend, runs: u64) -> Field {
 impl Matrix {
     fn new(backend: Backend, seed: u64, runs: u64) -> Matrix {
         let field = field(backend, runs);
-        let writer = Some(Writer::begin(&field.client));
+        let writer = Some(Writer::begin_fast(&field.client));
         let (aim, chosen) = (BTreeMap::new(), BTreeMap::new());
         Matrix { field, random: Random(seed), aim, chosen, life: 0, writer }
     }

@@ -119,7 +119,7 @@ fn a_command_that_loses_a_node_is_wholly_done_or_wholly_absent() {
     let runs = setting("KILL_RUNS", 8);
     let mut random = Random(setting("KILL_SEED", 20_264));
     let field = field(runs);
-    let writer = Writer::begin(&field.client);
+    let writer = Writer::begin_fast(&field.client);
     // About as long as a command takes. Under a kernel of its own programs start slowly.
     let longest = if on_thin_volumes() { 8000 } else { 500 };
     let mut done_at_once = 0;
