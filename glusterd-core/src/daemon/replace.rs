@@ -2,7 +2,7 @@
 //! bricks have everything that the step relies on.
 
 use super::ask::{RunningDaemon, from_json};
-use crate::health::{Finding, PoolHealth};
+use crate::health::{Finding, HEAL_WAITS, PoolHealth};
 use crate::host::{Command, Dirs, Host, RealHost};
 use crate::rpc::Xdr;
 use crate::rpc::operate::{OperatorProc, ReplaceNodeReq};
@@ -80,11 +80,14 @@ fn planned(old: &str, plan: &NodeReplacement) -> String {
 
 /// What waits to be healed in one of these sets.
 fn waiting<'f>(found: &'f [Finding], bricks: &[String]) -> Vec<&'f Finding> {
-    let is_awaited = |it: &&Finding| it.code == "heal-waits" && bricks.contains(&it.about);
+    let is_awaited = |it: &&Finding| it.code == HEAL_WAITS && bricks.contains(&it.about);
     found.iter().filter(is_awaited).collect()
 }
 
 /// Returns when the sets have everything, but for files in split-brain.
+///
+/// # Errors
+/// That cannot be found out, or a brick that is to leave has files in split-brain.
 async fn healed(daemon: &RunningDaemon, awaited: &AwaitedBricks, json: bool) -> anyhow::Result<()> {
     let all = [&awaited.leaving[..], &awaited.joined[..]].concat();
     let (mut whole, mut unchanged, mut last) = (0, 0, Vec::new());
@@ -92,6 +95,14 @@ async fn healed(daemon: &RunningDaemon, awaited: &AwaitedBricks, json: bool) -> 
         sleep(LOOK).await;
         let health: PoolHealth = from_json(&daemon.operate(OperatorProc::HEALTH, b"").await?)?;
         let found = waiting(&health.findings, &all);
+        if found.is_empty() && health.may_omit_warning(HEAL_WAITS) {
+            bail!(
+                "It is not known whether the bricks are healed: 'glusterd health' has no room for {} of its findings. Mend some and give \
+                 the command again. Or give the commands that it lists without --yes by hand, each when 'gluster volume heal VOLUME \
+                 info' lists nothing",
+                health.more
+            );
+        }
         whole = if found.is_empty() { whole + 1 } else { 0 };
         if let Some(first) = found.first().filter(|_| !json) {
             println!("healing: {}", first.reason);

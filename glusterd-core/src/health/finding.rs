@@ -1,6 +1,7 @@
 //! What is wrong in a pool: each finding has a code, a reason and a way out.
 
 use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 use utoipa::ToSchema;
 
 #[derive(
@@ -72,6 +73,9 @@ pub struct PoolHealth {
     pub more: usize,
 }
 
+/// The code of the warning about a brick with files that wait to be healed.
+pub const HEAL_WAITS: &str = "heal-waits";
+
 /// A record of the coordination service has room for so many.
 const FINDINGS_MAX: usize = 500;
 
@@ -79,6 +83,14 @@ impl PoolHealth {
     /// `None`: nothing is wrong.
     pub fn worst(&self) -> Option<Severity> {
         self.findings.iter().map(|finding| finding.severity).max()
+    }
+
+    /// Whether warnings with this code may be among the findings that have no room here.
+    pub fn may_omit_warning(&self, code: &str) -> bool {
+        let comes_later = |last: &Finding| {
+            (Reverse(last.severity), last.code.as_str()) > (Reverse(Severity::Warning), code)
+        };
+        self.more > 0 && !self.findings.last().is_some_and(comes_later)
     }
 
     /// The findings in order, each since when it was first found.
@@ -132,5 +144,17 @@ mod tests {
         let health = PoolHealth::new(1, "n", all, &PoolHealth::default());
         assert_eq!((health.findings.len(), health.more), (500, 101));
         assert_eq!(health.findings[0].code, "z");
+    }
+
+    #[test]
+    fn it_is_known_which_warnings_may_have_had_no_room() {
+        let may_omit = |count: usize, code: &str, severity: Severity| {
+            let all = (0..count).map(|n| finding(code, &n.to_string(), severity)).collect();
+            PoolHealth::new(1, "n", all, &PoolHealth::default()).may_omit_warning("m")
+        };
+        assert!(may_omit(501, "a", Severity::Warning) && may_omit(501, "m", Severity::Warning));
+        assert!(may_omit(501, "z", Severity::Error));
+        assert!(!may_omit(500, "a", Severity::Warning));
+        assert!(!may_omit(501, "z", Severity::Warning) && !may_omit(501, "a", Severity::Notice));
     }
 }

@@ -20,7 +20,7 @@ mod symptoms;
 mod trend;
 
 pub use clients::{ClientCounter, MountsByBrick, mounting_machines};
-pub use finding::{Finding, PoolHealth, Severity};
+pub use finding::{Finding, HEAL_WAITS, PoolHealth, Severity};
 pub use follow::HealthView;
 pub use keyless::KeylessMember;
 pub use misplaced::{MisplacedMember, look_for_members};

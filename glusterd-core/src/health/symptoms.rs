@@ -2,7 +2,7 @@
 //!
 //! Pure.
 
-use super::finding::{Finding, Severity, finding, of_volume};
+use super::finding::{Finding, HEAL_WAITS, Severity, finding, of_volume};
 use super::mounts::DisconnectedMount;
 use super::report::Symptom;
 use super::rollback::COUNTER_FILE;
@@ -209,7 +209,7 @@ fn heal_waits(volume: &str, brick: &str, files: u64) -> Finding {
         "Nothing, while all bricks run: they are healed by themselves. 'gluster volume heal {volume}' begins \
          at once, 'gluster volume heal {volume} info' lists them. If they do not get fewer: 'gluster volume heal {volume} full'"
     );
-    of_volume(volume, finding("heal-waits", Severity::Warning, brick, reason, remedy))
+    of_volume(volume, finding(HEAL_WAITS, Severity::Warning, brick, reason, remedy))
 }
 
 fn heal_grows(node: &str, volume: &str, brick: &str) -> Finding {

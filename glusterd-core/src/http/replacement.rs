@@ -2,7 +2,7 @@
 //!
 //! A brick that has just joined has nothing to heal at first, so that nothing is to be healed has to last.
 
-use crate::health::Finding;
+use crate::health::{HEAL_WAITS, PoolHealth};
 use crate::serve::replace_node::AwaitedBricks;
 use parking_lot::Mutex;
 use std::time::Duration;
@@ -17,10 +17,11 @@ pub struct AwaitedSince(Mutex<Option<(AwaitedBricks, Instant)>>);
 
 impl AwaitedSince {
     /// Bricks, `HOST:PATH`, that are not known to have everything.
-    pub fn unhealed(&self, awaited: &AwaitedBricks, findings: &[Finding]) -> Vec<String> {
+    pub fn unhealed(&self, awaited: &AwaitedBricks, health: &PoolHealth) -> Vec<String> {
         let all = [&awaited.leaving[..], &awaited.joined[..]].concat();
         let is_waiting = |brick: &String| {
-            findings.iter().any(|found| found.code == "heal-waits" && found.about == *brick)
+            health.may_omit_warning(HEAL_WAITS)
+                || health.findings.iter().any(|it| it.code == HEAL_WAITS && it.about == *brick)
         };
         let waiting: Vec<String> = all.iter().filter(|brick| is_waiting(brick)).cloned().collect();
         let mut known = self.0.lock();
@@ -40,6 +41,7 @@ impl AwaitedSince {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::health::{Finding, Severity};
     use tokio::time::advance;
 
     #[tokio::test(start_paused = true)]
@@ -50,14 +52,19 @@ mod tests {
         };
         let joined = AwaitedBricks { joined: bricks(&["h:/a", "h:/b"]), ..Default::default() };
         let (code, about) = ("heal-waits".to_owned(), "h:/b".to_owned());
-        let found = [Finding { code, about, ..Finding::default() }];
+        let findings = vec![Finding { code, about, ..Finding::default() }];
+        let (found, none) =
+            (PoolHealth { findings, ..PoolHealth::default() }, PoolHealth::default());
         assert!(since.unhealed(&AwaitedBricks::default(), &found).is_empty());
-        assert_eq!(since.unhealed(&joined, &[]), joined.joined);
+        assert_eq!(since.unhealed(&joined, &none), joined.joined);
         advance(LASTING).await;
         assert_eq!(since.unhealed(&joined, &found), ["h:/b"]);
         advance(LASTING / 2).await;
-        assert_eq!(since.unhealed(&joined, &[]), joined.joined);
+        assert_eq!(since.unhealed(&joined, &none), joined.joined);
         advance(LASTING).await;
-        assert!(since.unhealed(&joined, &[]).is_empty());
+        assert!(since.unhealed(&joined, &none).is_empty());
+        let error = Finding { severity: Severity::Error, ..Finding::default() };
+        let cut = PoolHealth { findings: vec![error], more: 1, ..none };
+        assert_eq!(since.unhealed(&joined, &cut), joined.joined);
     }
 }

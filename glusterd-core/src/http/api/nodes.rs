@@ -85,11 +85,11 @@ pub async fn replace(
 ) -> JsonResult<NodeExchange> {
     let (commands, context) = (&pool.context.commands, &pool.context);
     let mut now = commands.replace_node(&pool.author, &old, &new.name, false).await?;
-    let findings = context.pool_health().findings;
-    let mut awaited = context.awaited.unhealed(&now.awaited, &findings);
+    let health = context.pool_health();
+    let mut awaited = context.awaited.unhealed(&now.awaited, &health);
     if how.yes && awaited.is_empty() && !now.left.is_empty() {
         now = commands.replace_node(&pool.author, &old, &new.name, true).await?;
-        awaited = context.awaited.unhealed(&now.awaited, &findings);
+        awaited = context.awaited.unhealed(&now.awaited, &health);
     }
     let NodeReplacement { done, left, obstacle, .. } = now;
     Ok(Json(NodeExchange { done, left, awaited, obstacle }))
