@@ -69,7 +69,9 @@ impl CreateVolume {
         let (op_version, map) = (cx.view.op_version(), cx.view.options());
         crate::options::set_creation_defaults(&mut volume, op_version, family, map);
         // The former volume may not have noted which names a copy lacks, and granular healing looks at no others.
-        if placed.iter().any(|brick| !brick.checked.blamed.is_empty()) {
+        let may_blame =
+            |it: &PlacedBrick| !it.checked.blamed.is_empty() || it.checked.blame_doubt.is_some();
+        if placed.iter().any(may_blame) {
             volume.options.remove("cluster.granular-entry-heal");
         }
         Ok(volume)

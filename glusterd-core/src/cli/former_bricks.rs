@@ -65,14 +65,16 @@ fn position(after: &Volume, new: &PlacedBrick) -> Option<usize> {
     after.bricks.iter().position(|it| it.node == new.node && it.path == new.spec.path)
 }
 
-/// Refuses whole `sets` in which a copy is behind another one, and gets another id in `after`, with force too. The others have noted
+/// Refuses whole `sets` in which a copy is or may be behind another one, and gets another id in `after`, with force too. The others have noted
 /// what it lacks under its former id: nothing would heal it, or its old contents would be healed over the new ones.
 pub fn refuse_lost_heal_marks(after: &Volume, sets: &[PlacedBrick]) -> Result<(), Refusal> {
     let keeps_id = |brick: &PlacedBrick| {
         position(after, brick).map(|at| &after.bricks[at].id) == brick.checked.former_id.as_ref()
     };
     for set in sets.chunks(after.layout.leaf()).filter(|_| after.layout.kind == Kind::Replicate) {
-        for copy in set.iter().filter(|it| it.checked.former_file.is_some() && !keeps_id(it)) {
+        let renumbered =
+            || set.iter().filter(|it| it.checked.former_file.is_some() && !keeps_id(it));
+        for copy in renumbered() {
             // No copy blames itself, which is all that is known of one without a note.
             let is_meant = |id: &&String| match &copy.checked.former_id {
                 Some(own) => own == *id,
@@ -85,8 +87,25 @@ pub fn refuse_lost_heal_marks(after: &Volume, sets: &[PlacedBrick]) -> Result<()
                 return Err(lost_heal_marks(copy, &other, &id));
             }
         }
+        // The copies that blame another one often have long indexes, so doubts come last.
+        for copy in renumbered() {
+            let mut others = set.iter().filter(|other| !std::ptr::eq(*other, copy));
+            others.try_for_each(|other| refuse_unread_heal_marks(copy, other))?;
+        }
     }
     Ok(())
+}
+
+fn refuse_unread_heal_marks(copy: &PlacedBrick, other: &PlacedBrick) -> Result<(), Refusal> {
+    let Some(why) = &other.checked.blame_doubt else { return Ok(()) };
+    let spec = &copy.spec;
+    Err(Refusal::staged(format!(
+        "It is not known whether {spec} lacks changes that {} has: {why}. Under another brick id they would not be healed, and \
+         clients would read old data. Create the volume under its former name with all bricks in their former order, or of a single \
+         copy. Only if {spec} is up to date, or gets its former id: create the file {}/{FILES_ARE_CURRENT} there and repeat the command. \
+         Its names are then not compared with those of other sets.",
+        other.spec, spec.path
+    )))
 }
 
 /// `other` has noted that the copy `id` lacks changes.
@@ -121,7 +140,9 @@ pub fn refuse_other_fragments(
     brick: &PlacedBrick,
 ) -> Result<(), Refusal> {
     let PlacedBrick { spec, checked, .. } = brick;
-    if layout.kind != Kind::Disperse || checked.contents != FormerContents::Data {
+    // Only the first files were looked at, so a brick with names alone may have fragments too.
+    let has_files = matches!(checked.contents, FormerContents::Names | FormerContents::Data);
+    if layout.kind != Kind::Disperse || !has_files {
         return Ok(());
     }
     // Bricks are numbered set by set, and one that replaces another keeps its number.

@@ -180,10 +180,10 @@ pub async fn refuse_quorum_of_fewer(
     Ok(())
 }
 
-/// A brick whose node does not say may have some.
+/// For a brick that runs. If it or its node does not say, it may have some.
 async fn has_mounts(cx: &PlanContext<'_>, volume: &Volume, brick: &Brick) -> bool {
     let mounts = cx.ask(brick.node, FindMounts { volume: volume.name.to_string() }).await;
-    !mounts.is_ok_and(|found| found.get(&brick.path).is_none_or(BTreeSet::is_empty))
+    !mounts.is_ok_and(|found| found.get(&brick.path).is_some_and(BTreeSet::is_empty))
 }
 
 /// The same as [`refuse_last_copies`] for the brick at position `at` of a dispersed volume. Of one that is down nothing is known, and it may leave.

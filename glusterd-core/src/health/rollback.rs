@@ -222,17 +222,27 @@ impl RollbackWatch {
 /// Whether the folder of this node's `brick` is in an earlier state than one in which it has run. Waits as long as the disk does.
 ///
 /// # Errors
-/// The coordination service does not say.
+/// The coordination service does not say, or a counter that was noted cannot be read. The text says which.
 pub async fn is_set_back(
     store: &Store,
     host: &dyn Host,
     volume: &Volume,
     brick: &Brick,
-) -> coord_api::Result<bool> {
+) -> Result<bool, String> {
     let key = BrickKey::new(&volume.name, &brick.path);
-    let read = host.read(&counter_file(&key), COUNTER_BYTES_MAX).await;
+    let file = counter_file(&key);
+    let read = host.read(&file, COUNTER_BYTES_MAX).await;
     let counted = CountedBrick::new(key, counter_id(volume, brick), read);
-    Ok(counted.counter.is_some() && counted.is_set_back(&noted_counters(store).await?))
+    if counted.counter.is_none() && !counted.is_unreadable {
+        return Ok(false);
+    }
+    let noted = noted_counters(store).await.map_err(|error| error.to_string())?;
+    if counted.is_unreadable && noted.contains_key(&counted.id) {
+        return Err(format!(
+            "{file} cannot be read. Check the disk, or take an empty folder. Only if the brick was not set back: remove that file"
+        ));
+    }
+    Ok(counted.is_set_back(&noted))
 }
 
 fn counter_id(volume: &Volume, brick: &Brick) -> u64 {

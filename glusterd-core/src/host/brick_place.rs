@@ -35,6 +35,9 @@ pub struct BrickPlace {
     /// The ids of the former copies that lack changes of its files.
     #[serde(default)]
     pub blamed: BTreeSet<String>,
+    /// Why there may be more of those.
+    #[serde(default)]
+    pub blame_doubt: Option<String>,
     /// It is a copy of the volume already, and in an earlier state than one in which it has run.
     #[serde(default)]
     pub is_set_back: bool,
@@ -49,8 +52,8 @@ pub(super) fn place(path: &str) -> io::Result<BrickPlace> {
     let (contents, former_file) = former_contents(path)?;
     let is_vouched = contents == FormerContents::Data && former_file.is_none();
     let former_id = former_id(path);
-    let blamed =
-        if former_file.is_some() || is_vouched { blamed_copies(path)? } else { BTreeSet::new() };
+    let has_files = former_file.is_some() || is_vouched;
+    let (blamed, blame_doubt) = if has_files { blamed_copies(path)? } else { Default::default() };
     Ok(BrickPlace {
         real_path: files::real_path(path)?,
         mount_dir: mount_dir(path, &root),
@@ -62,6 +65,7 @@ pub(super) fn place(path: &str) -> io::Result<BrickPlace> {
         former_number: former_id.as_ref().and_then(|id| id.rsplit_once("-client-")?.1.parse().ok()),
         former_id,
         blamed,
+        blame_doubt,
         is_set_back: false,
         is_host_in_doubt: false,
     })

@@ -3,6 +3,7 @@
 //! A new copy is healed from its root folder down, as far as names are missing. What it holds already counts as healed,
 //! however old it is, since no other copy has a mark against it.
 
+use super::reason;
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsStr;
@@ -18,6 +19,9 @@ pub const BRICK_ID_BYTES_MAX: u64 = 8 << 10;
 
 /// A folder that was filled by hand may hold any number of files without an id.
 const ENTRIES_MAX: usize = 1000;
+/// The search for data passes so many folders and links at most, and keeps so many folders open.
+const PASSED_MAX: usize = 10_000;
+const DEPTH_MAX: usize = 64;
 
 /// What a folder has of a former volume.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +31,7 @@ pub enum FormerContents {
     Nothing,
     /// Files below `.glusterfs`, and no names but those with a dot, as `rm -r *` leaves them. Healing links them to their names again, however old they are.
     Links,
-    /// Folders and empty files alone, as an arbiter has them.
+    /// Folders and empty files alone among its first entries, as an arbiter has them.
     Names,
     /// Files with data, or too many folders to tell, or files for which an administrator vouches.
     Data,
@@ -80,29 +84,38 @@ fn has_links(brick: &str) -> bool {
     folders.flat_map(entries).any(|it| it.file_type().is_ok_and(|kind| kind.is_file()))
 }
 
-/// Looks at up to [`ENTRIES_MAX`] entries, the deepest first, and follows no link.
+/// Looks at up to [`ENTRIES_MAX`] files, and follows no link. It enters each folder at once, since a root may have thousands of them.
 pub(super) fn may_have_data(brick: &str) -> bool {
-    let mut folders = vec![Path::new(brick).to_owned()];
-    let (mut seen, mut has_empty_file) = (0, false);
-    while let Some(folder) = folders.pop() {
-        let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-        for entry in entries.filter(|entry| is_of_volume(&entry.file_name())) {
-            match entry.metadata() {
-                Ok(about) if about.is_dir() => folders.push(entry.path()),
-                Ok(about) if about.is_file() && about.len() > 0 => return true,
-                Ok(about) => has_empty_file |= about.is_file(),
-                Err(_) => {}
+    let mut open = Vec::from_iter(std::fs::read_dir(brick));
+    let (mut empty_files, mut passed) = (0, 0);
+    while let Some(folder) = open.last_mut() {
+        let Some(Ok(entry)) = folder.next() else {
+            open.pop();
+            continue;
+        };
+        if !is_of_volume(&entry.file_name()) {
+            continue;
+        }
+        match entry.metadata() {
+            Ok(about) if about.is_file() && about.len() > 0 => return true,
+            Ok(about) if about.is_file() => empty_files += 1,
+            Ok(about) if about.is_dir() && open.len() < DEPTH_MAX => {
+                passed += 1;
+                open.extend(std::fs::read_dir(entry.path()));
             }
-            seen += 1;
-            if seen == ENTRIES_MAX {
-                return !has_empty_file;
-            }
+            _ => passed += 1,
+        }
+        if empty_files == ENTRIES_MAX || passed == PASSED_MAX {
+            return empty_files == 0;
         }
     }
     false
 }
 
 /// The name of a file or folder in `folder` that a volume has made, other than `but`.
+///
+/// # Errors
+/// None was found, and the folder or one of its entries cannot be read.
 pub(super) fn file_of_volume(folder: &str, but: Option<&str>) -> io::Result<Option<String>> {
     first_of_volume(folder, |name| !is_of_glusterfs(name) && but.is_none_or(|but| name != but))
 }
@@ -116,9 +129,21 @@ fn was_emptied(brick: &str) -> io::Result<bool> {
 
 fn first_of_volume(brick: &str, counts: impl Fn(&OsStr) -> bool) -> io::Result<Option<String>> {
     // Clients choose names, so those that are left out do not count toward the limit.
-    let names = std::fs::read_dir(brick)?.flatten().map(|entry| entry.file_name());
-    let mut names = names.filter(|name| counts(name)).take(ENTRIES_MAX);
-    Ok(names.find(|name| has_id(brick, name)).map(|name| name.to_string_lossy().into_owned()))
+    let names = std::fs::read_dir(brick)?.map(|entry| entry.map(|it| it.file_name()));
+    let names = names.filter(|name| name.as_ref().map_or(true, |name| counts(name)));
+    let mut none_found = Ok(None);
+    for name in names.take(ENTRIES_MAX) {
+        let name = name?;
+        match has_id(brick, &name) {
+            Ok(true) => return Ok(Some(name.to_string_lossy().into_owned())),
+            Ok(false) => {}
+            Err(error) => {
+                let why = format!("{name:?} in {brick} cannot be read: {}", reason(&error));
+                none_found = Err(io::Error::other(why));
+            }
+        }
+    }
+    none_found
 }
 
 /// Whether clients have made, or would see, that name in a brick's root.
@@ -165,11 +190,16 @@ pub(super) fn forget_fragment_versions(brick: &str) -> io::Result<()> {
 
 /// A file of that name with an id was made by a client.
 fn is_vouched_for(brick: &str) -> bool {
-    Path::new(brick).join(FILES_ARE_CURRENT).is_file() && !has_id(brick, FILES_ARE_CURRENT)
+    Path::new(brick).join(FILES_ARE_CURRENT).is_file()
+        && matches!(has_id(brick, FILES_ARE_CURRENT), Ok(false))
 }
 
-fn has_id(brick: &str, name: impl AsRef<Path>) -> bool {
-    rustix::fs::lgetxattr(Path::new(brick).join(name), "trusted.gfid", &mut [0; 16]).is_ok()
+fn has_id(brick: &str, name: impl AsRef<Path>) -> io::Result<bool> {
+    match rustix::fs::lgetxattr(Path::new(brick).join(name), "trusted.gfid", &mut [0; 16]) {
+        Ok(_) => Ok(true),
+        Err(Errno::NODATA | Errno::NOENT | Errno::NOTSUP) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
 }
 
 #[cfg(test)]
@@ -201,6 +231,35 @@ mod tests {
         std::fs::rename(at(FILES_ARE_CURRENT), at("d/file")).unwrap();
         std::fs::write(at("d/file"), "text").unwrap();
         assert_eq!(contents(), (FormerContents::Data, Some("d".into())));
+    }
+
+    #[test]
+    fn many_folders_hide_neither_an_arbiter_nor_data() {
+        let brick = tempfile::tempdir().unwrap();
+        let root = brick.path().to_str().unwrap();
+        let fill = |text: &str| {
+            for home in 0..2 * ENTRIES_MAX {
+                std::fs::create_dir_all(format!("{root}/{home}")).unwrap();
+                std::fs::write(format!("{root}/{home}/file"), text).unwrap();
+            }
+        };
+        fill("");
+        assert!(!may_have_data(root));
+        fill("text");
+        (0..100).for_each(|mark| std::fs::write(format!("{root}/mark{mark}"), "").unwrap());
+        assert!(may_have_data(root));
+    }
+
+    /// A path that is too long stands for a disk that fails.
+    #[test]
+    fn an_entry_that_cannot_be_read_makes_no_brick_look_empty() {
+        let brick = tempfile::tempdir().unwrap();
+        std::fs::write(brick.path().join("f".repeat(255)), "").unwrap();
+        let root = brick.path().to_str().unwrap();
+        assert_eq!(file_of_volume(root, None).unwrap(), None);
+        let long = format!("{root:/<4000}");
+        assert!(std::fs::read_dir(&long).is_ok());
+        assert!(file_of_volume(&long, None).is_err());
     }
 
     #[test]

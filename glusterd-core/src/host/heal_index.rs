@@ -6,6 +6,7 @@
 //! got, in two big-endian numbers (xlators/features/index, xlators/cluster/afr, xlators/cluster/ec, v10.3).
 
 use super::former_files::file_of_volume;
+use super::reason;
 use rustix::io::Errno;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -66,23 +67,45 @@ pub(super) fn unhealed_file(brick: &str, ids: &[String]) -> io::Result<Option<Uu
     none_found
 }
 
-/// The ids of the copies that have missed a change of one of the first files in the index. Files that cannot be examined are passed over.
-pub(super) fn blamed_copies(brick: &str) -> io::Result<BTreeSet<String>> {
-    let (mut blamed, mut names) = (BTreeSet::new(), vec![0u8; 64 << 10]);
-    for gfid in indexed(brick)?.take(BLAME_EXAMINED_MAX) {
+/// The ids of the copies that have missed a change of a file in the index, and why there may be more of them, if so.
+pub(super) fn blamed_copies(brick: &str) -> io::Result<(BTreeSet<String>, Option<String>)> {
+    let (mut blamed, mut doubt) = (BTreeSet::new(), None);
+    let mut names = vec![0u8; 64 << 10];
+    for (examined, gfid) in indexed(brick)?.enumerate() {
+        if examined == BLAME_EXAMINED_MAX {
+            doubt = Some(format!("more than {BLAME_EXAMINED_MAX} files wait to be healed"));
+            break;
+        }
         let path = path_of(brick, gfid?);
-        let listed = match is_folder_link(&path) {
-            true => rustix::fs::listxattr(&path, &mut names[..]),
-            false => rustix::fs::llistxattr(&path, &mut names[..]),
-        };
-        let names = String::from_utf8_lossy(&names[..listed.unwrap_or(0)]);
-        let ids = names.split('\0').filter_map(|name| name.strip_prefix("trusted.afr."));
-        for id in ids.filter(|id| *id != "dirty").map(str::to_owned) {
-            if blamed.len() < BLAMED_MAX
-                && have_all_missed(&path, std::slice::from_ref(&id)).unwrap_or(false)
-            {
-                blamed.insert(id);
-            }
+        match blamed_by_file(&path, &mut names) {
+            Ok(ids) => blamed.extend(ids),
+            Err(error) => doubt = Some(format!("{path} cannot be read: {}", reason(&error))),
+        }
+        while blamed.len() > BLAMED_MAX {
+            blamed.pop_last();
+            doubt = Some(format!("it blames more than {BLAMED_MAX} copies"));
+        }
+    }
+    Ok((blamed, doubt))
+}
+
+/// `names`: room for the names of all attributes.
+fn blamed_by_file(path: &str, names: &mut [u8]) -> io::Result<Vec<String>> {
+    let listed = match is_folder_link(path) {
+        true => rustix::fs::listxattr(path, &mut names[..]),
+        false => rustix::fs::llistxattr(path, &mut names[..]),
+    };
+    let length = match listed {
+        // The index keeps entries of deleted files for a while.
+        Err(Errno::NOENT) => 0,
+        listed => listed?,
+    };
+    let names = String::from_utf8_lossy(&names[..length]);
+    let ids = names.split('\0').filter_map(|name| name.strip_prefix("trusted.afr."));
+    let mut blamed = Vec::new();
+    for id in ids.filter(|id| *id != "dirty").map(str::to_owned) {
+        if have_all_missed(path, std::slice::from_ref(&id))? {
+            blamed.push(id);
         }
     }
     Ok(blamed)
@@ -164,5 +187,23 @@ mod tests {
         std::fs::write(&path, "").unwrap();
         rustix::fs::setxattr(&path, "trusted.afr.v-client-1", &[1; 12], flags).unwrap();
         assert_eq!(unhealed_file(brick, &ids).unwrap(), Some(unhealed));
+        let (blamed, doubt) = blamed_copies(brick).unwrap();
+        assert_eq!(blamed, BTreeSet::from(ids));
+        assert!(doubt.unwrap().contains("cannot be read"));
+    }
+
+    #[test]
+    fn an_index_that_is_too_long_leaves_a_doubt_and_deleted_files_none() {
+        let dir = tempfile::tempdir().unwrap();
+        let brick = dir.path().to_str().unwrap();
+        std::fs::create_dir_all(dir.path().join(INDEX)).unwrap();
+        let enter = |number: usize| {
+            let gfid = Uuid::from_u128(number as u128);
+            std::fs::write(format!("{brick}/{INDEX}/{gfid}"), "").unwrap();
+        };
+        (0..BLAME_EXAMINED_MAX).for_each(enter);
+        assert_eq!(blamed_copies(brick).unwrap(), (BTreeSet::new(), None));
+        enter(BLAME_EXAMINED_MAX);
+        assert!(blamed_copies(brick).unwrap().1.unwrap().contains("more than"));
     }
 }

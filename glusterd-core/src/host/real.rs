@@ -66,7 +66,7 @@ impl Host for RealHost {
             let warning = check(&RealFs, &ask)?;
             let place = place(&ask.path).map_err(|err| {
                 let (host, path, why) = (&ask.host, &ask.path, reason(&err));
-                format!("Failed to find the mount of brick {host}:{path}. Reason : {why}")
+                format!("Failed to examine brick {host}:{path}. Reason : {why}")
             })?;
             Ok(BrickPlace { warning, ..place })
         })

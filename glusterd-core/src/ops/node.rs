@@ -286,7 +286,7 @@ impl LocalNode {
                 is_first,
             };
             self.host.check_brick_start(&start).await.map_err(Refusal::staged)?;
-            self.refuse_hidden_shards(volume, brick).await?;
+            self.refuse_hidden_shards(volume, brick, force).await?;
         }
         Ok(())
     }

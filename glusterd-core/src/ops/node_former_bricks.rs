@@ -38,23 +38,38 @@ impl LocalNode {
     /// For the first start of a clone, or of a volume on former bricks. Stock's daemon does not look.
     ///
     /// # Errors
-    /// The brick has shards, and the volume has no sharding; with force too.
+    /// The brick has shards, and the volume has no sharding; with force too. Without force also if that cannot be found out.
     pub(super) async fn refuse_hidden_shards(
         &self,
         volume: &Volume,
         brick: &Brick,
+        force: bool,
     ) -> Result<(), Refusal> {
         if volume.status != Status::Created || volume.options.is_on(SHARDING) {
             return Ok(());
         }
-        // An error passes, so that a forced start can bring up the other bricks.
-        let Ok(Some(_)) = self.find_shard(&brick.path).await else { return Ok(()) };
-        Err(Refusal::staged(format!(
-            "{} has shards. Without {SHARDING} clients would read large files cut short, and lose what they append. First: gluster \
-             volume set {} {SHARDING} on. Only if the former files were deleted: remove {}/.shard on all bricks instead.",
-            brick.spec(),
-            volume.name,
-            brick.path
-        )))
+        let (name, spec, path) = (&volume.name, brick.spec(), &brick.path);
+        let unknown = |error: Refusal| {
+            format!(
+                "It is not known whether {spec} has shards, which need {SHARDING}: {}",
+                error.text
+            )
+        };
+        let why = match self.find_shard(path).await.map_err(unknown) {
+            Ok(None) => return Ok(()),
+            Ok(Some(_)) => format!(
+                "{spec} has shards. Without {SHARDING} clients would read large files cut short, and lose what they append. First: gluster \
+                 volume set {name} {SHARDING} on. Only if the former files were deleted: remove {path}/.shard on all bricks instead."
+            ),
+            // A forced start has to bring up the other bricks.
+            Err(why) if force => {
+                tracing::warn!("{why}");
+                return Ok(());
+            }
+            Err(why) => format!(
+                "{why}. Check {path}/.shard. Only if it has none: gluster volume start {name} force"
+            ),
+        };
+        Err(Refusal::staged(why))
     }
 }

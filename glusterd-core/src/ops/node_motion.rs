@@ -21,6 +21,7 @@ use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
 use crate::store::View;
 use crate::supervise::{COMMAND_STATUS, COMMAND_STOP, ObservedRebalance, task_of};
+use std::io::ErrorKind::{NotADirectory, NotFound};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -201,7 +202,8 @@ impl LocalNode {
         // It lists deleted files, and stays when the last shard has gone.
         let list = Some(".remove_me");
         let found = match self.host.file_of_volume(&format!("{brick}/.shard"), list).await {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+            // Without sharding a client can make a file of that name.
+            Err(error) if matches!(error.kind(), NotFound | NotADirectory) => {
                 self.host.xattr(brick, crate::host::VOLUME_ID).await.map(|_| None)
             }
             found => found,

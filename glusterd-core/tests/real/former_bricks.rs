@@ -91,6 +91,14 @@ fn a_copy_that_is_behind_comes_back_under_its_former_id_alone() {
     field.each(&[1, 2, 3], |node| must(field.node(node), &format!("mv {note} {note}.aside")));
     refused(&field, &create("v", "3,2,1"), behind);
     field.each(&[1, 2, 3], |node| must(field.node(node), &format!("mv {note}.aside {note}")));
+    // A link to itself stands for a file that cannot be read.
+    let gfid = "abcd0000-0000-4000-8000-000000000000";
+    let marked =
+        format!("cd /srv/b/v/.glusterfs && touch indices/xattrop/{gfid} && mkdir -p ab/cd");
+    must(field.node(1), &format!("{marked} && ln -s {gfid} ab/cd/{gfid}"));
+    let unknown = "not known whether node2:/srv/b/v lacks changes that node1:/srv/b/v has";
+    refused(&field, "volume create w replica 2 node{1,2}:/srv/b/v force", unknown);
+    must(field.node(1), &format!("cd /srv/b/v/.glusterfs && rm {{indices/xattrop,ab/cd}}/{gfid}"));
     field.must(1, &create("v", "1,2,3"));
     assert!(!field.must(1, "volume info v").contains("granular-entry-heal"));
     field.must(1, "volume start v");
@@ -115,6 +123,13 @@ fn bricks_with_shards_start_with_sharding_alone() {
     for start in ["volume start v", "volume start v force"] {
         refused(&field, start, "First: gluster volume set v features.shard on");
     }
+    let on_each = |script: &str| {
+        field.each(&[1, 2, 3], |node| must(field.node(node), &format!("cd /srv/b/v && {script}")))
+    };
+    // A link to itself stands for a folder that cannot be read.
+    on_each("mv .shard ../aside && ln -s .shard .shard");
+    refused(&field, "volume start v", "It is not known whether");
+    on_each("rm .shard && mv ../aside .shard");
     field.must(1, "volume set v features.shard on");
     field.must(1, "volume start v");
     assert_eq!(field.client.sh(&format!("{mount} && cat /mnt/m/large | wc -c")).out, "10485760\n");

@@ -161,7 +161,7 @@ fn three_copies_become_one_under_a_mount_that_is_slow_to_hear_of_it() {
     field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
     field.must(1, "volume start v");
     field.mount("v");
-    let writer = Writer::begin(&field.client);
+    let writer = Writer::begin_fast(&field.client);
     field.close_port_from(CLIENT, 24007);
     std::thread::scope(|scope| {
         scope.spawn(|| field.must(1, "volume remove-brick v replica 1 node{2,3}:/srv/b/v force"));
@@ -594,6 +594,11 @@ fn no_copy_is_removed_that_mounts_need_for_their_quorum() {
     let remove = "volume remove-brick v replica 2 node3:/srv/b/v force";
     let refused = field.gluster(1, remove);
     assert!(refused.err.contains("would have no quorum"), "{refused:?}");
+    // A brick that is slow to list its mounts may have some.
+    field.node(2).sh("pkill -STOP -x glusterfsd");
+    let refused = field.gluster(1, remove);
+    field.node(2).sh("pkill -CONT -x glusterfsd");
+    assert!(refused.err.contains("would have no quorum"), "{refused:?}");
     field.must(1, "volume set v cluster.quorum-type none");
     field.must(1, remove);
     assert_eq!(field.client.sh("echo y > /mnt/m/probe").exit, 0);
@@ -622,13 +627,17 @@ fn fragments_come_back_in_their_former_order_alone() {
     let told =
         field.gluster(1, "volume replace-brick w node1:/srv/b/w node2:/srv/b/v commit force");
     assert!(told.err.contains("as brick 2 of a set, and is named as brick 1"), "{told:?}");
+    // The first files of a brick may all be empty.
+    let on_each = |script: &str| field.each(&[1, 2, 3], |node| field.node(node).sh(script));
+    on_each("cp /srv/b/v/probe /srv/b/aside && : > /srv/b/v/probe");
+    let told = field.gluster(1, &create("v", reordered));
+    assert!(told.err.contains("as brick 2 of a set, and is named as brick 1"), "{told:?}");
+    on_each("cat /srv/b/aside > /srv/b/v/probe");
     // As bricks that have run under stock's daemon alone.
     assert_eq!(field.node(1).sh("rm /srv/b/v/.glusterfs/brick_id").exit, 0);
     let told = field.gluster(1, &create("v", "node{1,2,3}:/srv/b/v"));
     assert!(told.err.contains("nothing says which brick of its set it was"), "{told:?}");
-    field.each(&[1, 2, 3], |node| {
-        field.node(node).sh("touch /srv/b/v/.glusterfs-files-are-current")
-    });
+    on_each("touch /srv/b/v/.glusterfs-files-are-current");
     field.must(1, &create("v", "node{1,2,3}:/srv/b/v"));
     field.must(1, "volume start v");
     let read = field.client.sh("mount -t glusterfs node1:/v /mnt/m && cat /mnt/m/probe");

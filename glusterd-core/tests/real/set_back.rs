@@ -242,6 +242,9 @@ fn a_brick_that_was_set_back_is_named_until_it_is_emptied() {
     let reset = "volume reset-brick v node3:/srv/b/v node3:/srv/b/v commit force";
     let refused = field.gluster(1, reset);
     assert!(refused.err.contains("was set back to an earlier state"), "{refused:?}");
+    assert_eq!(node.sh(&format!("rm {file} && mkdir {file}")).exit, 0);
+    let refused = field.gluster(1, reset);
+    assert!(refused.err.contains("rollback_counter cannot be read"), "{refused:?}");
     assert_eq!(node.sh("mv /srv/b/v /srv/b/aside").exit, 0);
     field.must(1, reset);
     field.until("it is healed", SETTLE, |field| {
