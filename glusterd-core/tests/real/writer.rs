@@ -49,7 +49,7 @@ impl Writer {
     }
 
     /// The same with up to fifty rounds a second, for tests that strike at random moments. On three
-    /// copies this takes most of a processor.
+    /// copies this leaves other tests little processor time.
     pub fn begin_fast(client: &Sandbox) -> Writer {
         Writer::pausing(client, 20)
     }
