@@ -246,6 +246,10 @@ impl Operation for AddBrick {
         Access::Change(self.volume.clone())
     }
 
+    fn locks(&self) -> Vec<String> {
+        self.bricks.iter().map(|brick| &brick.path).chain([&self.volume]).cloned().collect()
+    }
+
     fn moves_files(&self) -> bool {
         true
     }

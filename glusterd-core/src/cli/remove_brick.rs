@@ -236,6 +236,10 @@ impl Operation for RemoveBrick {
         Access::Change(self.volume.clone())
     }
 
+    fn locks(&self) -> Vec<String> {
+        vec![self.volume.clone()]
+    }
+
     fn moves_files(&self) -> bool {
         true
     }

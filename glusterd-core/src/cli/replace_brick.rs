@@ -329,6 +329,14 @@ impl Operation for ReplaceBrick {
         Access::Change(self.volume.clone())
     }
 
+    fn locks(&self) -> Vec<String> {
+        let target = BrickSpec::parse(&self.target).map(|target| target.path);
+        match self.action {
+            ReplaceAction::ResetStart => Vec::new(),
+            _ => target.into_iter().chain([self.volume.clone()]).collect(),
+        }
+    }
+
     fn moves_files(&self) -> bool {
         !self.resets()
     }

@@ -213,6 +213,12 @@ pub trait Operation: Send + Sync {
         false
     }
 
+    /// For a command that acts on bricks before its commit, or relies on which of them run: its volume's name, and the paths
+    /// that it marks. No other command of the pool that locks one of them runs meanwhile.
+    fn locks(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// A further request of a command whose first one has waited for the changes of other nodes: it does not ask the
     /// coordination service again.
     fn is_continuation(&self) -> bool {

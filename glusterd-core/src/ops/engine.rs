@@ -2,8 +2,10 @@
 //!
 //! Bounded throughout: retries after a lost race, and the whole command by the time that the CLI waits.
 
+use super::brick_lock::BrickLock;
 use super::command::{Access, NodeInfo, NodeRequests, Operation, PlanContext};
 use super::direct::DirectNodes;
+use super::mailbox::SESSION_BOUND;
 use super::node::CATCH_UP;
 use super::node_hooks::PreHooksRun;
 use super::patience::time_for;
@@ -19,7 +21,7 @@ use crate::rpc::Dict;
 use crate::store::history::ChangeAuthor;
 use crate::store::{CommitError, Freshness, Readiness, Store, VersionedView, View};
 use crate::supervise::Turns;
-use coord_api::{Health, Revision};
+use coord_api::{Health, Retry, Revision};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,6 +38,8 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 /// For commands that meet the same one on another node: see [`Operation::tries_again`].
 const COLLISION_TIMEOUT: Duration = Duration::from_secs(30);
 const COLLISION_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// At getting the lock on bricks from a service that fails now and then.
+const LOCK_ATTEMPTS: usize = 4;
 
 #[derive(derive_more::Debug)]
 #[debug("Engine({node:?})")]
@@ -126,6 +130,7 @@ impl Engine {
         let until = Instant::now() + time_for(op.patience(), reply);
         let access = op.access();
         let _turn = self.await_turn(&access, until).await?;
+        let _lock = self.lock_bricks(&op.locks(), until).await?;
         let fresh = std::array::from_fn(|_| Uuid::new_v4());
         let direct = DirectNodes(&self.nodes);
         let nodes: &dyn NodeRequests = if author.is_anybody { &direct } else { &*self.nodes };
@@ -195,6 +200,38 @@ impl Engine {
         let (Access::Exclusive(name) | Access::Change(name)) = access else { return Ok(None) };
         let turn = tokio::time::timeout_at(until, self.queues.take(name)).await;
         turn.map(Some).map_err(|_| busy())
+    }
+
+    /// Waits for other commands that lock one of `names`, for half of the time that is left: this one needs time too.
+    async fn lock_bricks(
+        &self,
+        names: &[String],
+        until: Instant,
+    ) -> Result<Option<BrickLock>, Refusal> {
+        // On a node that is alone, the commands of one volume wait for each other as it is.
+        if names.is_empty() || self.store.view().others().next().is_none() {
+            return Ok(None);
+        }
+        let last_look = until - until.saturating_duration_since(Instant::now()) / 2;
+        for _ in 0..LOCK_ATTEMPTS {
+            self.changeable(self.store.versioned_view(), until).await?;
+            let soon = until.min(Instant::now() + SESSION_BOUND);
+            let Some(session) = self.nodes.mailbox.session(None, soon).await else { break };
+            let number = self.nodes.local.host.random();
+            let lock = BrickLock::acquire(&self.store, session, (names, number), last_look);
+            match tokio::time::timeout_at(until, lock).await {
+                Ok(Ok(lock)) => return lock.map(Some),
+                Ok(Err(error))
+                    if matches!(error.retry(), Retry::SameHandle | Retry::NewSession) =>
+                {
+                    tracing::debug!(%error, "a lock on bricks is asked for again");
+                }
+                Ok(Err(error)) => return Err(refused(&CommitError::Refused(error), self.away())),
+                Err(_) => break,
+            }
+            tokio::time::sleep(COLLISION_PAUSE_MAX).await;
+        }
+        Err(unreachable(self.away()))
     }
 
     /// Refuses what the state of the pool's members does not allow.

@@ -31,7 +31,7 @@ use uuid::Uuid;
 const ANSWERING_MAX: usize = 1024;
 const RETRY: Duration = Duration::from_millis(500);
 /// Between two sessions of this node.
-const SESSION_BOUND: Duration = Duration::from_secs(5);
+pub(super) const SESSION_BOUND: Duration = Duration::from_secs(5);
 
 #[derive(derive_more::Debug)]
 #[debug("Mailbox({} waiting)", self.waiting.lock().len())]
@@ -219,7 +219,11 @@ impl Mailbox {
     }
 
     /// The session under which this node is announced, once that is another one than the `lost` one.
-    async fn session(&self, lost: Option<SessionId>, until: Instant) -> Option<Arc<dyn Session>> {
+    pub(super) async fn session(
+        &self,
+        lost: Option<SessionId>,
+        until: Instant,
+    ) -> Option<Arc<dyn Session>> {
         let mut announced = self.announced.subscribe();
         let some = announced.wait_for(|now| now.as_ref().is_some_and(|s| Some(s.id()) != lost));
         tokio::time::timeout_at(until, some).await.ok()?.ok()?.clone()

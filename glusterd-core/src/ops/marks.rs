@@ -9,7 +9,7 @@
 //! before it has said so makes the others take the volume back; its note is still there when it returns.
 
 use crate::host::Host;
-use crate::model::Volume;
+use crate::model::{Refusal, Volume};
 use crate::store::{Freshness, Store, View};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
@@ -68,6 +68,17 @@ fn fate(noted: &Noted, known: Option<&Volume>, has_all: bool, now: Instant) -> M
         }
         _ if noted.was_seen || noted.left_over || is_late => MarkFate::Clear,
         _ => MarkFate::Keep,
+    }
+}
+
+/// # Errors
+/// Another volume has got one of these paths of this node since it was checked. `force` would overwrite its mark.
+pub(super) fn refuse_taken(view: &View, volume_id: Uuid, paths: &[&str]) -> Result<(), Refusal> {
+    let others = view.volumes.values().filter(|volume| volume.id.0 != volume_id);
+    let mut taken = others.flat_map(|volume| volume.local_bricks(view.me));
+    match taken.find(|(_, brick)| paths.contains(&&*brick.path)) {
+        Some((_, it)) => Err(Refusal::staged(format!("{} is already part of a volume", it.path))),
+        None => Ok(()),
     }
 }
 
@@ -262,6 +273,15 @@ mod tests {
             epoch.map(|start_epoch| Volume { start_epoch, ..sample::volume("v", &["/a"]) });
         let now = command_end + Duration::from_secs(age_s);
         assert_eq!(fate(&noted, volume.as_ref(), has_all, now), want);
+    }
+
+    #[test]
+    fn no_mark_is_set_on_another_volumes_brick() {
+        let volume = sample::volume("v", &["/a"]);
+        let (id, view) = (volume.id.0, sample::view(vec![volume]));
+        assert!(refuse_taken(&view, Uuid::max(), &["/b", "/a"]).is_err());
+        assert!(refuse_taken(&view, Uuid::max(), &["/b"]).is_ok());
+        assert!(refuse_taken(&view, id, &["/a"]).is_ok());
     }
 
     #[test]

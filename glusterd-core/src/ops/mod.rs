@@ -1,10 +1,11 @@
 //! One command across the pool: ask the nodes concerned, commit one change, let them converge.
 //!
-//! A command decides, the engine acts. There is no undo: before the commit nothing has happened that
-//! matters, after it nodes converge however often they crash.
+//! A command decides, the engine acts. What it has done to bricks before a commit that is not made is undone; after
+//! the commit nodes converge however often they crash.
 
 mod after_commit;
 mod behind;
+mod brick_lock;
 mod changed;
 mod command;
 mod command_hooks;

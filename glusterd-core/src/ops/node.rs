@@ -3,7 +3,7 @@
 use super::committed::NodeFailed;
 use super::converge::Converger;
 use super::departures::Departures;
-use super::marks::Marks;
+use super::marks::{Marks, refuse_taken};
 use super::request::{CallBrick, CallService, CheckBricks, ConvergeTo, MarkBricks, NodeRequest};
 use super::response::{BrickStatus, CheckedBricks, NodeStatus, ServiceRow};
 use super::roots::RootSettings;
@@ -229,6 +229,10 @@ impl LocalNode {
         let has_all = paths.iter().all(|path| local.contains(path));
         let noted = self.marks.write(*volume_id, &paths, has_all, until).await;
         noted.map_err(unwritable)?;
+        if !has_all {
+            self.catch_up().await;
+            refuse_taken(&self.store.view(), *volume_id, &paths)?;
+        }
         for (host, path) in bricks {
             let (volume_id, host, path) = (*volume_id, host.clone(), path.clone());
             let mark = MarkBrick { volume_id, host, path, force: *force };

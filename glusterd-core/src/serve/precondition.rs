@@ -59,6 +59,7 @@ pub struct IfUnchanged {
 }
 
 #[async_trait]
+#[deny(clippy::missing_trait_methods)]
 impl Operation for IfUnchanged {
     fn access(&self) -> Access {
         self.operation.access()
@@ -70,6 +71,22 @@ impl Operation for IfUnchanged {
 
     fn moves_files(&self) -> bool {
         self.operation.moves_files()
+    }
+
+    fn locks(&self) -> Vec<String> {
+        self.operation.locks()
+    }
+
+    fn is_continuation(&self) -> bool {
+        self.operation.is_continuation()
+    }
+
+    fn tries_again(&self, refusal: &Refusal) -> bool {
+        self.operation.tries_again(refusal)
+    }
+
+    fn patience(&self) -> std::time::Duration {
+        self.operation.patience()
     }
 
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {

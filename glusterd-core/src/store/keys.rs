@@ -4,7 +4,7 @@
 //! long, and the record carries the text itself. `.` separates because stores never escape it.
 
 use crate::model::{NodeId, SnapshotName, UnownedBricks, VolumeName};
-use coord_api::{Key, Prefix, Space};
+use coord_api::{Key, Prefix, SessionId, Space};
 use serde::{Deserialize, Serialize};
 use std::sync::LazyLock;
 use uuid::Uuid;
@@ -24,6 +24,8 @@ pub static REGISTRY: LazyLock<Space> = LazyLock::new(|| space("registry"));
 pub static REQUESTS: LazyLock<Space> = LazyLock::new(|| space("questions"));
 /// Session-bound: responses, by the session of whoever responds.
 pub static RESPONSES: LazyLock<Space> = LazyLock::new(|| space("answers"));
+/// Session-bound: commands that change bricks, or wait to.
+pub static BRICK_LOCKS: LazyLock<Space> = LazyLock::new(|| space("locks"));
 
 /// Session-bound: what nodes see of themselves.
 pub static REPORTS: LazyLock<Space> = LazyLock::new(|| space("reports"));
@@ -116,6 +118,16 @@ impl Pool {
         Prefix::new(&ALIVE, &format!("{}.", self.0)).expect("a uuid and a dot")
     }
 
+    pub fn brick_locks(self) -> Prefix {
+        Prefix::new(&BRICK_LOCKS, &format!("{}.", self.0)).expect("a uuid and a dot")
+    }
+
+    /// One of [`Pool::brick_locks`]; [`node_of`] reads it.
+    pub fn brick_lock(self, node: NodeId, session: SessionId, number: u64) -> Key {
+        Key::ephemeral(&BRICK_LOCKS, &self.alive_name(node), session, number)
+            .expect("two uuids and two numbers")
+    }
+
     pub fn volume(self, name: &VolumeName) -> Key {
         key(&CONFIG, &format!("{}.volume.{}", self.0, bounded(name.as_str())))
     }
@@ -129,7 +141,7 @@ impl Pool {
     }
 
     /// Changed by every change of the set of bricks: whoever checked the bricks of the whole pool
-    /// guards its change with this key's version. See docs/decisions/0004.
+    /// guards its change with this key's version. So does a change of the members or of the op-version. See docs/decisions/0004.
     pub fn bricks(self) -> Key {
         key(&CONFIG, &format!("{}.bricks", self.0))
     }

@@ -81,6 +81,33 @@ fn clients_hear_of_a_brick_although_the_asker_died() {
     assert_eq!(pool.faults(), [""; 0]);
 }
 
+/// The first command waits for a brick that does not start, and the second one for the first.
+#[test]
+fn one_command_at_a_time_changes_bricks_until_it_ends_or_its_node_dies() {
+    for dies in [false, true] {
+        let (mut pool, _) = with_clients(35);
+        let add = |pool: &Pool, timeout: &str| {
+            let brick = [("count", "1"), ("bricks", "h2:/bricks/b"), ("timeout", timeout)];
+            pool.begin(1, ADD_BRICK, &[&[("volname", "v"), ("force", "0")], &brick[..]].concat())
+        };
+        pool.nodes[2].machine.hold(true);
+        let first = bricks(&pool, ADD_BRICK, "h3:/bricks/a");
+        pool.until("the first is committed", |pool| brick_count(pool, 1) == 3);
+        let no = add(&pool, "12").wait().unwrap().unwrap_err();
+        assert!(no.text.starts_with("Another transaction is in progress"), "{no:?}");
+        assert_eq!(brick_count(&pool, 1), 3);
+
+        let second = add(&pool, "120");
+        if dies {
+            pool.kill(0);
+        }
+        pool.nodes[2].machine.hold(false);
+        assert_eq!(first.wait().is_some_and(|first| first.is_ok()), !dies);
+        done(second);
+        assert_eq!(brick_count(&pool, 1), 4);
+    }
+}
+
 /// `gluster --timeout`: heketi always says 600 s, and 20 s are too short for this brick.
 #[test]
 fn a_start_may_take_as_long_as_its_user_waits() {
