@@ -16,6 +16,8 @@ use tokio::time::Instant;
 const CONNECT_TIME: Duration = Duration::from_secs(15);
 /// A mount notices within this time that its server's address has moved to another machine, and connects anew.
 const RECONNECT_TIME: Duration = Duration::from_secs(30);
+/// A mount tries every three seconds to reach a brick.
+const NEW_BRICK_TIME: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(500);
 /// A refusal names so many machines.
 const NAMED_MAX: usize = 5;
@@ -89,6 +91,30 @@ pub async fn await_stranded_mounts(cx: &PlanContext<'_>, volume: &Volume) {
         tokio::time::sleep(PAUSE).await;
     }
     tracing::warn!(volume = %volume.name, ?nodes, "mounts at an address that these nodes have given up may not hear of the change");
+}
+
+/// Waits up to 10 seconds until the mounts of the bricks at `positions` are at the running bricks of their sets too. A mount that has yet
+/// to reach the brick of the last change would lose its quorum with these.
+pub async fn await_mounts_at_sets(cx: &PlanContext<'_>, volume: &Volume, positions: &[usize]) {
+    let leaf = volume.layout.leaf();
+    if !volume.is_started() || leaf == 1 {
+        return;
+    }
+    let set = |at: usize| volume.bricks.iter().skip(at / leaf * leaf).take(leaf);
+    let mut nodes = holders(cx.view, volume);
+    nodes.retain(|node| positions.iter().flat_map(|at| set(*at)).any(|it| it.node == *node));
+    let begun = Instant::now();
+    while begun.elapsed() < NEW_BRICK_TIME {
+        let found = mounts_at_bricks(cx, volume, &mut nodes).await;
+        let count = |brick: &Brick| Some(found.get(&brick.node)?.get(&brick.path)?.len());
+        let is_missed =
+            |at: &usize| set(*at).filter_map(count).any(|it| Some(it) < count(&volume.bricks[*at]));
+        if !positions.iter().any(is_missed) {
+            return;
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    tracing::warn!(volume = %volume.name, "some mounts do not reach all bricks that stay, and may lose their quorum");
 }
 
 /// Sites give `force` for other reasons all the time, so it skips this check only if no absent member's machine answers.

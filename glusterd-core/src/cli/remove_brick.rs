@@ -7,8 +7,8 @@ use super::common::{
 };
 use super::hosts::find_bricks;
 use super::last_copy::{refuse_last_copies, refuse_quorum_of_fewer, status_of_sets};
-use super::missing_mounts::{await_stranded_mounts, refuse_missing_mounts};
-use super::motion::{new_task, refuse_unfit_clients};
+use super::missing_mounts::{await_mounts_at_sets, await_stranded_mounts, refuse_missing_mounts};
+use super::motion::{new_task, refuse_former_task, refuse_unfit_clients};
 use super::remove_layout::{Leaving, layout_after, leaving};
 use super::replication::refuse_while_replicating;
 use super::thin_arbiter::refuse_lost_votes;
@@ -271,6 +271,7 @@ impl Operation for RemoveBrick {
                 self.remove(volume, &leaving)
             }
             RemovalAction::Force => {
+                await_mounts_at_sets(cx, volume, &leaving.positions).await;
                 let status = status_of_sets(cx, volume, &leaving.positions).await?;
                 refuse_last_copies(cx, volume, &status, &leaving.positions).await?;
                 refuse_lost_votes(cx, volume, &leaving.positions).await?;

@@ -16,7 +16,9 @@ use super::hosts::{HostTable, find_brick};
 use super::last_copy::{
     refuse_last_copies, refuse_lost_quorum, refuse_needed_fragments, set_of, status_of_sets,
 };
-use super::missing_mounts::{await_stranded_mounts, refuse_mounts_of_old_brick};
+use super::missing_mounts::{
+    await_mounts_at_sets, await_stranded_mounts, refuse_mounts_of_old_brick,
+};
 use super::motion::{blame_new, mark_new};
 use super::replication::refuse_while_replicating;
 use crate::model::{Brick, BrickSpec, DefragStatus, Kind, Refusal, Volume, overlaps};
@@ -224,6 +226,7 @@ impl ReplaceBrick {
                     old.host
                 )));
             }
+            await_mounts_at_sets(cx, volume, &[at]).await;
             let retire = RetireBrick { volume: self.volume.clone(), path: old.path.clone() };
             let retired = cx.ask(old.node, retire).await;
             retired.map_err(|error| blamed(cx.view, old.node, &error, PRE_VALIDATION))?;
@@ -249,6 +252,7 @@ impl ReplaceBrick {
         if !self.resets() {
             refuse_other_fragments(&volume.layout, at, &placed)?;
         }
+        await_mounts_at_sets(cx, volume, &[at]).await;
         let status = status_of_sets(cx, volume, &[at]).await?;
         self.check_sources(volume, &status, at)?;
         refuse_last_copies(cx, volume, &status, &[at]).await?;

@@ -8,6 +8,7 @@ mod api;
 mod api_features;
 mod arrival;
 mod asked;
+mod at_once;
 mod boot;
 mod borders;
 mod browser;

@@ -1,0 +1,48 @@
+//! Commands that change bricks, given on two nodes at the same time as by a playbook, or right after each other as by a script.
+
+use super::field::{Backend, Field, Plan, SETTLE};
+use super::writer::Writer;
+
+#[test]
+fn changes_of_bricks_on_two_nodes_harm_neither_mounts_nor_marks() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let writer = Writer::begin(&field.client);
+    let replace = |node: usize| {
+        let bricks = format!("node{node}:/srv/b/v node{node}:/srv/b/new");
+        field.gluster(node, &format!("volume replace-brick v {bricks} commit force"))
+    };
+    let replaced = field.each(&[1, 2], replace);
+    assert!(replaced.iter().any(|done| done.exit == 0), "{replaced:?}");
+    writer.end(&field.client);
+
+    // Without 'force', the command that comes second takes back the marks that it has set.
+    for node in field.all() {
+        assert_eq!(field.node(node).sh("mkdir -p /srv/disk && mount -t tmpfs x /srv/disk").exit, 0);
+    }
+    let add = "volume add-brick v node{1,2,3}:/srv/disk/v";
+    let added = field.each(&[1, 2], |node| field.gluster(node, add));
+    assert_eq!(added.iter().filter(|done| done.exit == 0).count(), 1, "{added:?}");
+    for node in field.all() {
+        let mark = field.node(node).sh("getfattr -n trusted.glusterfs.volume-id /srv/disk/v");
+        assert_eq!(mark.exit, 0, "node{node}: {mark:?}");
+    }
+}
+
+/// The mount tries only every three seconds to reach the brick that has come back.
+#[test]
+fn bricks_that_are_reset_in_a_row_leave_mounts_their_quorum() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let writer = Writer::begin_fast(&field.client);
+    // A file that is made while a brick is down needs the other two until it is healed.
+    field.until("all files exist", SETTLE, |field| Writer::rounds(&field.client).0 > 40);
+    field.must(1, "volume reset-brick v node1:/srv/b/v start");
+    field.must(1, "volume reset-brick v node1:/srv/b/v node1:/srv/b/v commit force");
+    field.must(1, "volume reset-brick v node2:/srv/b/v start");
+    writer.end(&field.client);
+}
