@@ -4,18 +4,26 @@
 //! `ops/node_motion.rs`. Facts: glusterd-rebalance.c, glusterd-utils.c:12190, :13470 (v10.3).
 
 use super::bricks::PlacedBrick;
-use super::common::{PRE_VALIDATION, all_done, done_here, shown_host};
+use super::common::{PRE_VALIDATION, all_done, done_here, holders, shown_host};
 use super::graphs::facts;
 use super::set::question;
 use crate::health::DisconnectedMount;
 use crate::model::{DefragStatus, NodeId, Refusal, Task, TaskKind, Volume};
-use crate::ops::{BlameEmpty, ExpectBricks, GetOptionFacts, MarkBricks, MarkEmpty, PlanContext};
+use crate::ops::{
+    BlameEmpty, ExpectBricks, FindRebalance, GetOptionFacts, MarkBricks, MarkEmpty, NodeError,
+    PlanContext,
+};
 use crate::options::{Needs, NodeFacts};
 use crate::volgen::{Spec, Wire, graph};
 use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// Op-version of GlusterFS 3.6.0: older clients lose data while files move.
 const MOVES_SAFELY: u32 = 30_600;
+/// A rebalance process that moves only small files has ended by then.
+const TASK_END_TIME: Duration = Duration::from_secs(10);
+const PAUSE: Duration = Duration::from_millis(200);
 
 /// Marks new bricks before they are committed: a started volume's nodes launch them as soon as they see them,
 /// and refuse what is not marked.
@@ -116,6 +124,34 @@ pub async fn refuse_unfit_clients(
             volume.name, client.identifier
         ))),
     }
+}
+
+/// A process that was told to stop finishes the files that it is copying. One of them may arrive on a leaving brick after that brick's
+/// own files were listed, and would leave the volume with it. Waits up to 10 seconds.
+///
+/// # Errors
+/// A process of the volume's last task still runs.
+pub async fn refuse_former_task(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
+    let (mut nodes, begun) = (holders(cx.view, volume), Instant::now());
+    while volume.task.is_some() {
+        let found = cx.ask_all(nodes, FindRebalance { volume: volume.name.to_string() }).await;
+        // A daemon of a former build cannot tell.
+        let may_run = |runs: &Result<Option<String>, NodeError>| match runs {
+            Ok(pid) => pid.is_some(),
+            Err(error) => !error.is_gone() && !error.is_of_older_build(),
+        };
+        nodes = found.iter().filter(|(_, runs)| may_run(runs)).map(|(node, _)| *node).collect();
+        let Some(node) = nodes.first() else { break };
+        if begun.elapsed() >= TASK_END_TIME {
+            // The second sentence is not stock's.
+            return Err(Refusal::staged(format!(
+                "Rebalance is in progress. Please retry after completion. Its process on {} has yet to finish the files that it moves.",
+                shown_host(cx.view, *node)
+            )));
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    Ok(())
 }
 
 /// A task that begins now; the arguments are its fields.

@@ -258,6 +258,7 @@ impl Operation for RemoveBrick {
         let mut after = match self.action {
             RemovalAction::Start => {
                 self.check_start(volume, &leaving)?;
+                refuse_former_task(cx, volume).await?;
                 refuse_unfit_clients(cx, volume, "remove-brick").await?;
                 self.check_bricks(cx, volume, &leaving).await?;
                 let after = self.start(cx, volume, &leaving);

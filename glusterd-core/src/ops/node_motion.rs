@@ -170,6 +170,16 @@ impl LocalNode {
         Ok(gfid.map(|gfid| gfid.to_string()))
     }
 
+    pub(super) async fn find_rebalance(&self, volume: &str) -> Result<Option<String>, Refusal> {
+        let view = self.store.view();
+        let volume = view.volume(volume).ok_or_else(no_such_volume)?;
+        Ok(self
+            .supervisor
+            .running_rebalance(&view, &volume.name)
+            .await
+            .map(|it| it.pid.to_string()))
+    }
+
     pub(super) async fn find_any_file(&self, brick: &str) -> Result<Option<String>, Refusal> {
         let found = self.host.file_of_volume(brick, None).await;
         found.map_err(|error| Refusal::staged(crate::host::reason(&error)))

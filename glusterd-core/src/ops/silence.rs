@@ -34,6 +34,7 @@ pub(super) fn bounded(request: &NodeRequest, until: Instant) -> Instant {
         | NodeRequest::FindMounts(_)
         | NodeRequest::FindServed(_)
         | NodeRequest::FindStranded(_)
+        | NodeRequest::FindRebalance(_)
         | NodeRequest::CheckEncryption(_)
         | NodeRequest::Locate(_) => LOOK_PART,
         _ => return until,

@@ -132,7 +132,8 @@ impl Supervisor {
         }
     }
 
-    async fn running_rebalance(&self, view: &View, name: &VolumeName) -> Option<Running> {
+    /// By its pid file, so also one that this daemon has not adopted.
+    pub async fn running_rebalance(&self, view: &View, name: &VolumeName) -> Option<Running> {
         let dirs = self.host.dirs();
         let pid_file = dirs.rebalance_pid_file(name, view.me);
         self.running_of(&pid_file, dirs.rebalance_socket(name, view.me)).await

@@ -198,3 +198,16 @@ fn a_removal_ends_once() {
         }
     }
 }
+
+/// The process copies a large file, whose target may be the brick that is to leave.
+#[test]
+fn no_removal_begins_while_a_stopped_task_still_moves_files() {
+    let world = World::new(1);
+    world.prepare(&[PLAIN, START, REBALANCE, REBALANCE_STOP]);
+    world.live(&Fuse::new(), async |life| {
+        let no = life.run(REMOVE).await.unwrap_err();
+        assert!(no.text.starts_with("Rebalance is in progress"), "{no:?}");
+        world.rebalances("v").into_iter().for_each(|process| world.host.kill(process));
+        life.run(REMOVE).await.unwrap();
+    });
+}
