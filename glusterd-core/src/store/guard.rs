@@ -2,7 +2,7 @@
 //!
 //! Whoever plans an edit has read a [`VersionedView`]; the change holds only if nothing it relied on has
 //! moved since: each record written is guarded by the version it was read at, and a change of the
-//! set of bricks by the pool's brick marker as well.
+//! set of bricks, of the members or of the op-version by the pool's brick marker as well.
 
 use super::abandoned::abandoned;
 use super::edit::{Adoption, Edit};
@@ -38,6 +38,9 @@ pub fn guarded(pool: Pool, versioned: &VersionedView, edits: &[Edit]) -> Txn {
             }
             // Against a volume that gets bricks there at the same time.
             Edit::Release { .. } | Edit::NoteDeleted(..) => true,
+            // Against a detach that takes this node for the last one, and an op-version that the new member lacks.
+            Edit::Adopt(adoption) => adoption.node != versioned.view.me,
+            Edit::PutGlobal(global) => global.op_version != versioned.view.global.op_version,
             _ => false,
         };
         txn = written(pool, txn, versioned, edit, swept);
@@ -159,4 +162,37 @@ fn moves_bricks(versioned: &VersionedView, name: &VolumeName, after: Option<&Vol
         volume.into_iter().flat_map(|v| v.bricks.iter().map(|b| b.reference())).collect()
     };
     set(versioned.view.volumes.get(name).map(|v| &**v)) != set(after)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{Global, NodeId};
+    use crate::store::{CommitError, Store, View};
+    use crate::supervise::sample::{ME, OTHER};
+    use coord_api::Revision;
+    use coord_api::mem::Mem;
+    use std::time::Duration;
+    use uuid::Uuid;
+
+    /// Both are planned from one view, and the later one has to be planned again.
+    async fn check_conflict(first: &Edit, second: &Edit) {
+        let store = Store::open(Mem::new().connect("a"), Pool(Uuid::from_u128(1)), View::alone(ME));
+        let seen = store.followed_to(Revision(0), Duration::from_secs(20)).await.unwrap();
+        store.commit(&seen, std::slice::from_ref(first)).await.unwrap();
+        let late = store.commit(&seen, std::slice::from_ref(second)).await;
+        assert!(matches!(late, Err(CommitError::Conflict)), "{first:?}, {second:?}: {late:?}");
+    }
+
+    #[tokio::test]
+    async fn a_probe_meets_a_detach_and_another_op_version() {
+        let (node, elsewhere) = (NodeId(Uuid::from_u128(77)), Pool(Uuid::from_u128(2)));
+        let probe = Edit::Adopt(Adoption { node, member: None, from: elsewhere, leaves: vec![] });
+        let global = Global::clone(&View::alone(ME).global);
+        let raise = Edit::PutGlobal(Global { op_version: global.op_version + 1, ..global.clone() });
+        for other in [raise, Edit::Release { node: OTHER, to: elsewhere, global }] {
+            check_conflict(&probe, &other).await;
+            check_conflict(&other, &probe).await;
+        }
+    }
 }
