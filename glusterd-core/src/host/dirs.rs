@@ -36,6 +36,16 @@ impl Default for Dirs {
 }
 
 impl Dirs {
+    /// The variables that stock's daemon gives to the programs which it starts.
+    pub(super) fn environment(&self) -> Vec<(String, String)> {
+        let env = [
+            ("GLUSTERD_WORKDIR", self.work.as_str()),
+            ("DEFAULT_VAR_RUN_DIRECTORY", self.run.as_str()),
+            ("_GLUSTERD_CALLED_", "1"),
+        ];
+        env.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec()
+    }
+
     /// `WORK/vols/VOL`.
     pub fn volume(&self, volume: &VolumeName) -> String {
         format!("{}/vols/{volume}", self.work)

@@ -257,6 +257,11 @@ impl Host for FakeHost {
         self.state.lock().open.contains(&(pid, path.to_owned()))
     }
 
+    async fn open_brick(&self, pid: i32, pid_file: &str) -> Option<String> {
+        let open = self.state.lock().open.clone().into_iter().filter(|(owner, _)| *owner == pid);
+        super::open_files::brick_of(pid_file, open.map(|(_, path)| path))
+    }
+
     async fn open_file(&self, _: i32, _: &str) -> Option<String> {
         None
     }

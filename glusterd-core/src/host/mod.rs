@@ -219,6 +219,8 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
 
     /// Whether the process holds `path` open: tells which process carries an attached brick.
     async fn holds_open(&self, pid: i32, path: &str) -> bool;
+    /// The longest path that the process holds open and that the pid file is named after: the brick that was attached under it.
+    async fn open_brick(&self, pid: i32, pid_file: &str) -> Option<String>;
     /// A file that the process has open for a client of this brick, by its path in the volume or its gfid.
     async fn open_file(&self, pid: i32, brick: &str) -> Option<String>;
 

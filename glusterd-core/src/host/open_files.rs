@@ -3,6 +3,7 @@
 //! Facts: a brick opens a file that it creates by its path, and any other as `.glusterfs/ab/cd/GFID`; its own files
 //! lie less deep in `.glusterfs`, or in folders with longer names, and it keeps its root open once (xlators/storage/posix, v10.3).
 
+use crate::model::dash_path;
 use std::fs;
 use std::path::Path;
 
@@ -14,6 +15,19 @@ pub(super) fn open_file(pid: i32, brick: &str) -> Option<String> {
         let name = name_in_volume(fs::read_link(entry.path()).ok()?.strip_prefix(&brick).ok()?)?;
         (name != "/" || std::mem::replace(&mut has_own_root, true)).then_some(name)
     })
+}
+
+/// The root of the brick that `pid_file` is named after, if the process has it open.
+pub(super) fn open_brick(pid: i32, pid_file: &str) -> Option<String> {
+    let open = fs::read_dir(format!("/proc/{pid}/fd")).ok()?.flatten();
+    let open = open.filter_map(|entry| fs::read_link(entry.path()).ok());
+    brick_of(pid_file, open.filter_map(|path| path.into_os_string().into_string().ok()))
+}
+
+/// A pid file is called `HOST-PATH.pid`, with dashes for slashes, so the end of a path fits as well.
+pub(super) fn brick_of(pid_file: &str, paths: impl Iterator<Item = String>) -> Option<String> {
+    let name = pid_file.strip_suffix(".pid")?;
+    paths.filter(|path| name.ends_with(&dash_path(path))).max_by_key(String::len)
 }
 
 fn name_in_volume(in_brick: &Path) -> Option<String> {

@@ -38,12 +38,7 @@ pub struct RealHost {
 
 impl RealHost {
     pub fn new(dirs: Dirs) -> RealHost {
-        let env = [
-            ("GLUSTERD_WORKDIR", dirs.work.as_str()),
-            ("DEFAULT_VAR_RUN_DIRECTORY", dirs.run.as_str()),
-            ("_GLUSTERD_CALLED_", "1"),
-        ];
-        let env = env.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec();
+        let env = dirs.environment();
         RealHost {
             dirs,
             env,
@@ -233,6 +228,11 @@ impl Host for RealHost {
     async fn holds_open(&self, pid: i32, path: &str) -> bool {
         let path = path.to_owned();
         blocking(move || process::holds_open(pid, &path)).await
+    }
+
+    async fn open_brick(&self, pid: i32, pid_file: &str) -> Option<String> {
+        let pid_file = pid_file.to_owned();
+        blocking(move || super::open_files::open_brick(pid, &pid_file)).await
     }
 
     async fn open_file(&self, pid: i32, brick: &str) -> Option<String> {

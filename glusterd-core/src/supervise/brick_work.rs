@@ -272,14 +272,17 @@ impl Supervisor {
         others: usize,
     ) -> Result<(), String> {
         let graceful = brick::graceful(view);
-        if others > 0 || graceful {
-            match self.terminate(key, running, graceful).await {
-                Ok(()) if others > 0 => return Ok(()),
+        let is_shared = others > 0 || self.has_other_bricks(running).await;
+        // A process that can be shared ends itself with its last brick: it alone knows of one that is being attached.
+        if is_shared || graceful || running.is_multiplexing {
+            match self.terminate(&key.path, running, graceful).await {
+                Ok(()) if is_shared => return Ok(()),
                 Ok(()) if self.host.exited(&running.reference(), Some(TERMINATE_BOUND)).await => {
                     return Ok(());
                 }
+                Ok(()) if self.has_other_bricks(running).await => return Ok(()),
                 Ok(()) => {}
-                Err(why) if others > 0 => return Err(why),
+                Err(why) if is_shared => return Err(why),
                 Err(why) => tracing::warn!(path = key.path, why, "no graceful end"),
             }
         }
@@ -288,21 +291,21 @@ impl Supervisor {
 
     pub(super) async fn terminate(
         &self,
-        key: &BrickKey,
+        path: &str,
         process: &Running,
         graceful: bool,
     ) -> Result<(), String> {
         let (procedure, nothing) = (BrickProc::TERMINATE, Dict::new());
-        let mut call = ProcessCall::new(procedure, &key.path, nothing, TERMINATE_BOUND);
+        let mut call = ProcessCall::new(procedure, path, nothing, TERMINATE_BOUND);
         if graceful {
             call.dict.set_str("cluster.brick-graceful-cleanup", "enable");
         }
         match self.process_client.call(&process.socket, call).await {
             Ok(answer) if answer.op_ret == 0 => Ok(()),
-            Ok(answer) => Err(format!("{}: TERMINATE answers {}", key.path, answer.op_ret)),
+            Ok(answer) => Err(format!("{path}: TERMINATE answers {}", answer.op_ret)),
             // It may be gone before its answer is read.
             Err(CallError::Disconnected) => Ok(()),
-            Err(err) => Err(format!("{}: TERMINATE: {err}", key.path)),
+            Err(err) => Err(format!("{path}: TERMINATE: {err}")),
         }
     }
 
@@ -321,7 +324,7 @@ impl Supervisor {
         match self.running_brick(volume, brick).await {
             // A shared process may carry bricks that stay, so it is never killed; with its last brick it ends itself.
             Some(running) if running.is_multiplexing => {
-                match self.terminate(key, &running, false).await {
+                match self.terminate(&key.path, &running, false).await {
                     Err(_)
                         if self.host.exited(&running.reference(), Some(TERMINATE_BOUND)).await =>
                     {

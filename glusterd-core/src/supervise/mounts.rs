@@ -161,7 +161,7 @@ impl Supervisor {
             }
             for brick in bricks {
                 let pid_file = format!("{folder}/{}.pid", brick.host_path());
-                if let Err(why) = self.end_by_pid_file(&pid_file, &pid_file).await {
+                if let Err(why) = self.end_left_brick(&pid_file, Some(&brick.path)).await {
                     tracing::warn!(pid_file, why, "a brick of a snapshot that is no more runs on");
                 }
             }

@@ -4,7 +4,7 @@
 //! clients on, and the log says how to end it.
 
 use super::brick::adopted;
-use super::record::BrickKey;
+use super::record::{Running, State};
 use super::supervisor::Supervisor;
 use crate::host::{Dirs, Process, VOLUME_ID};
 use crate::model::{Brick, Volume, VolumeId};
@@ -19,7 +19,7 @@ enum StrayFate {
     Warn(&'static str),
 }
 
-/// `folder`: the name of the volume that it was started for; `marked`: the volume that the brick's
+/// `folder`: the name of the volume that it was started for; `path`: of the brick, if it is one; `marked`: the volume that the brick's
 /// directory belongs to.
 fn fate(
     view: &View,
@@ -27,11 +27,9 @@ fn fate(
     folder: &str,
     pid_file: &str,
     process: Option<&Process>,
+    path: Option<&str>,
     marked: Option<VolumeId>,
 ) -> StrayFate {
-    // The daemons of a volume have this option too, with a name that is no path.
-    let has_path = |one: &Process| one.option("--brick-name").is_some_and(|it| it.starts_with('/'));
-    let is_brick = process.is_some_and(|one| one.has(pid_file) && has_path(one));
     let Some(volume) = view.volume(folder) else {
         let was_deleted = match marked {
             Some(id) => view.deleted.has(id, folder),
@@ -46,10 +44,10 @@ fn fate(
     let mut bricks = volume.bricks.iter();
     match bricks.find(|brick| dirs.brick_pid_file(volume, brick) == pid_file) {
         Some(brick) if brick.node == view.me => StrayFate::Leave,
-        _ if !is_brick => StrayFate::Leave,
+        _ if path.is_none() => StrayFate::Leave,
         Some(_) => StrayFate::Warn("its volume has it as a brick of a node with another uuid"),
         // It runs since its node had another name.
-        None if is_own(volume, process, view) => StrayFate::Leave,
+        None if is_own(volume, path, view) => StrayFate::Leave,
         None if is_another(volume, marked, view) => {
             StrayFate::Warn("it belongs to another volume of the same name")
         }
@@ -61,8 +59,7 @@ fn file_name(path: &str) -> &str {
     path.rsplit_once('/').map_or(path, |(_, name)| name)
 }
 
-fn is_own(volume: &Volume, process: Option<&Process>, view: &View) -> bool {
-    let path = process.and_then(|process| process.option("--brick-name"));
+fn is_own(volume: &Volume, path: Option<&str>, view: &View) -> bool {
     volume.local_bricks(view.me).any(|(_, brick)| path == Some(&*brick.path))
 }
 
@@ -81,8 +78,13 @@ impl Supervisor {
 
     /// Of all volumes: the name of the folder, and the path of the file.
     async fn pid_files(&self) -> Vec<(String, String)> {
-        let (run, mut found) = (format!("{}/vols", self.host.dirs().run), Vec::new());
-        for folder in self.host.list(&run).await.unwrap_or_default() {
+        self.pid_files_below(&format!("{}/vols", self.host.dirs().run), |_| true).await
+    }
+
+    /// In those folders of `run` that count.
+    async fn pid_files_below(&self, run: &str, counts: fn(&str) -> bool) -> Vec<(String, String)> {
+        let (folders, mut found) = (self.host.list(run).await.unwrap_or_default(), Vec::new());
+        for folder in folders.iter().filter(|it| counts(it)) {
             let files = self.host.list(&format!("{run}/{folder}")).await.unwrap_or_default();
             let files = files.iter().filter(|name| name.ends_with(".pid"));
             found.extend(files.map(|file| (folder.clone(), format!("{run}/{folder}/{file}"))));
@@ -139,10 +141,7 @@ impl Supervisor {
                 {
                     continue;
                 }
-                match self
-                    .terminate(&BrickKey::new(&volume.name, &brick.path), &running, false)
-                    .await
-                {
+                match self.terminate(&brick.path, &running, false).await {
                     Ok(()) => self.unlink(pid_file).await,
                     Err(err) => tracing::error!(pid_file, err, "a brick that nothing wants stays"),
                 }
@@ -152,15 +151,89 @@ impl Supervisor {
         false
     }
 
+    /// Whether a pid file names this shared process for a brick that has not been stopped. This daemon may have yet to adopt it.
+    pub(super) async fn has_other_bricks(&self, process: &Running) -> bool {
+        if !process.is_multiplexing {
+            return false;
+        }
+        let mut files: Vec<String> = self.pid_files().await.into_iter().map(|it| it.1).collect();
+        files.extend(self.pid_files_of_snapshots().await);
+        let is_stopped = |file: &String| {
+            let bricks = self.bricks.lock();
+            bricks.values().any(|it| it.pid_file == *file && it.state == State::Stopped)
+        };
+        for file in files {
+            let is_named =
+                self.host.process_of(&file).await.is_some_and(|it| it.pid == process.pid);
+            if is_named && !is_stopped(&file) {
+                return true;
+            }
+        }
+        false
+    }
+
+    async fn pid_files_of_snapshots(&self) -> Vec<String> {
+        let (run, mut found) = (format!("{}/snaps", self.host.dirs().run), Vec::new());
+        for name in self.host.list(&run).await.unwrap_or_default() {
+            // Folders of other names are mounts, whose disks may hang.
+            let is_id = |folder: &str| VolumeId::parse(folder).is_some();
+            let below = self.pid_files_below(&format!("{run}/{name}"), is_id).await;
+            found.extend(below.into_iter().map(|(_, file)| file));
+        }
+        found
+    }
+
+    /// Ends a brick that an earlier daemon has started, and removes its pid file. A shared process is never signalled: the brick at
+    /// `path` is taken out of it, and with its last brick it ends itself.
+    ///
+    /// # Errors
+    /// A text for the log.
+    pub(super) async fn end_left_brick(
+        &self,
+        pid_file: &str,
+        path: Option<&str>,
+    ) -> Result<(), String> {
+        let running = self.host.process_of(pid_file).await.as_ref().and_then(adopted);
+        let Some(shared) = running.filter(|it| it.is_multiplexing) else {
+            return self.end_by_pid_file(pid_file, pid_file).await;
+        };
+        match path {
+            Some(path) => self.terminate(path, &shared, false).await?,
+            None => tracing::warn!(
+                pid_file,
+                pid = shared.pid,
+                "a shared process may still serve the folder of this brick"
+            ),
+        }
+        self.unlink(pid_file).await;
+        Ok(())
+    }
+
+    /// The path of the brick that the process runs under this pid file. A shared one is told only that of its first brick.
+    async fn path_of(&self, process: &Process, pid_file: &str) -> Option<String> {
+        if process.has(pid_file) {
+            // The daemons of a volume have this option too, with a name that is no path.
+            process.option("--brick-name").filter(|it| it.starts_with('/')).map(str::to_owned)
+        } else if process.has("--brick-mux") {
+            self.host.open_brick(process.pid, pid_file).await
+        } else {
+            None
+        }
+    }
+
     async fn judge(&self, view: &View, folder: &str, pid_file: &str) {
         let process = self.host.process_of(pid_file).await;
-        let path = process.as_ref().and_then(|process| process.option("--brick-name"));
+        let path = match &process {
+            Some(process) => self.path_of(process, pid_file).await,
+            None => None,
+        };
+        let path = path.as_deref();
         let marked = match path {
             Some(path) => self.host.xattr(path, VOLUME_ID).await.ok(),
             None => None,
         };
         let marked = marked.and_then(|id| uuid::Uuid::from_slice(&id).ok()).map(VolumeId);
-        match fate(view, self.host.dirs(), folder, pid_file, process.as_ref(), marked) {
+        match fate(view, self.host.dirs(), folder, pid_file, process.as_ref(), path, marked) {
             StrayFate::Leave => {}
             StrayFate::Warn(why) => {
                 let pid = process.as_ref().map_or(0, |process| process.pid);
@@ -181,9 +254,11 @@ impl Supervisor {
                 {
                     return;
                 }
-                // A brick that was attached to another volume's process has a copy of its number;
-                // that process does not carry this file's name and is left alone.
-                if let Err(err) = self.end_by_pid_file(pid_file, pid_file).await {
+                // The folder may be another volume's by now.
+                let mut wanted = view.volumes.values().flat_map(|it| it.local_bricks(view.me));
+                let is_wanted = wanted.any(|(_, brick)| path == Some(&*brick.path));
+                let path = path.filter(|_| !is_wanted);
+                if let Err(err) = self.end_left_brick(pid_file, path).await {
                     tracing::error!(pid_file, err, "a process that nothing wants stays");
                 }
             }
@@ -205,7 +280,7 @@ mod tests {
         let process = Process { pid: 7, args: args.to_vec() };
         let mut view = sample::view(vec![]);
         change(&mut view);
-        let fate = fate(&view, &dirs, "v", &pid_file, Some(&process), Some(v.id));
+        let fate = fate(&view, &dirs, "v", &pid_file, Some(&process), Some("/b"), Some(v.id));
         assert!(format!("{fate:?}").starts_with(expected), "{fate:?} and not {expected}");
     }
 

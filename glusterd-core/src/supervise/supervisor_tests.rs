@@ -272,7 +272,7 @@ async fn an_orderly_end_takes_the_pid_file_along() {
     node.until(|node| node.running().is_empty() && !node.host.has_file(pid_file)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn multiplexed_bricks_share_a_process_until_the_last() {
     let mut node = SupervisedNode::new(vec![
         volume("v", &["/bricks/a", "/bricks/b"]),
@@ -298,6 +298,34 @@ async fn multiplexed_bricks_share_a_process_until_the_last() {
     node.change("w", |w| w.status = Status::Stopped);
     node.converge().await;
     assert_eq!(node.host.processes(), []);
+}
+
+/// The next daemon stops one volume, or finds a brick gone, before it has adopted the other bricks of the process.
+#[tokio::test]
+async fn a_shared_process_is_not_ended_for_one_volume() {
+    let changes: [fn(&mut Volume); 2] = [|v| v.status = Status::Stopped, |v| v.bricks.clear()];
+    for (is_adopted, change) in [true, false].into_iter().zip(changes) {
+        let mut node = SupervisedNode::new(vec![volume("v", &["/bricks/a"])]).await;
+        node.view = with_global(node.view, "cluster.brick-multiplex", "on");
+        node.converge().await;
+        let w = volume("w", &["/bricks/c"]);
+        prepare(&node.host, &w).await;
+        Arc::make_mut(&mut node.view.volumes).insert(name("w"), Arc::new(w));
+        node.converge().await;
+        let pid = node.pid("w", "/bricks/c");
+        assert_eq!(node.pid("v", "/bricks/a"), pid);
+
+        let (mut node, only) = (node.restart(), [name("v")]);
+        if is_adopted {
+            node.supervisor.converge(Arc::new(node.view.clone()), &only).await;
+            assert_eq!(node.pid("v", "/bricks/a"), pid);
+        }
+        node.change("v", change);
+        node.view.freshness = Freshness::Current;
+        node.supervisor.converge(Arc::new(node.view.clone()), &only).await;
+        assert!(node.host.processes().iter().any(|process| process.pid == pid), "{is_adopted}");
+        assert!(node.client.calls().contains(&(BrickProc::TERMINATE, "/bricks/a".to_owned())));
+    }
 }
 
 #[tokio::test]

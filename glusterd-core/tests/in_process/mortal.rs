@@ -254,6 +254,7 @@ through! {
     signal_group(&self, group: &ProcessRef, signal: Signal) -> io::Result<bool>;
     group_ended(&self, group: &ProcessRef, bound: Duration) -> bool;
     holds_open(&self, pid: i32, path: &str) -> bool;
+    open_brick(&self, pid: i32, pid_file: &str) -> Option<String>;
     open_file(&self, pid: i32, brick: &str) -> Option<String>;
     client_mounts(&self) -> Vec<ClientMount>;
     is_local(&self, host: &str) -> io::Result<bool>;
