@@ -8,7 +8,8 @@ use super::hosts::{HostTable, confirm_host};
 use super::second_names::refuse_second_names;
 use crate::host::BrickPlace;
 use crate::model::{
-    Brick, BrickRef, BrickSpec, NodeId, PeerState, Refusal, is_volfile_word, strip_dash_path,
+    Brick, BrickRef, BrickSpec, NodeId, PeerState, Refusal, SNAPSHOT_MOUNTS, is_volfile_word,
+    strip_dash_path,
 };
 use crate::ops::{CheckBricks, CheckedBricks, NodeError, PlanContext};
 use crate::store::View;
@@ -95,6 +96,19 @@ impl<'a> WantedBricks<'a> {
         // A path is a line of the volume's files.
         if self.bricks.iter().any(|brick| brick.path.contains(['\n', '\r'])) {
             return Err(Refusal::staged("The path of a brick must not have a line break"));
+        }
+        // The daemon mounts these file systems only while their own bricks are in a volume, and removes them afterwards.
+        let is_inside = |brick: &&BrickSpec| {
+            let path = brick.path.strip_prefix("/var").unwrap_or(&brick.path);
+            path.strip_prefix(SNAPSHOT_MOUNTS).is_some_and(|rest| rest.starts_with('/'))
+        };
+        if let Some(brick) =
+            self.bricks.iter().find(is_inside).filter(|_| self.instead_of.is_none())
+        {
+            return Err(Refusal::staged(format!(
+                "Brick {brick} would lie on the file system of a snapshot, which belongs to the volume that it was made for. \
+                 To use files that are there, copy them or mount that file system outside of {SNAPSHOT_MOUNTS}"
+            )));
         }
         let named = self.bricks.iter().map(|brick| &brick.host);
         let names: Vec<String> = named.chain(self.beside).cloned().collect();

@@ -103,6 +103,13 @@ impl Brick {
         (!inside.is_empty()).then_some((folder, mount))
     }
 
+    /// Whether `other` is this brick, or lies on the file system that the daemon mounts for it. A snapshot of ZFS is only shown there.
+    pub fn carries(&self, other: &Brick) -> bool {
+        let is_inside = |(folder, _)| !other.is_read_only() && overlaps(folder, other.place());
+        self.node == other.node
+            && (self.path == other.path || self.own_mount().is_some_and(is_inside))
+    }
+
     /// Whether it is a snapshot that cannot be written.
     pub fn is_read_only(&self) -> bool {
         self.mount.as_ref().is_some_and(BrickMount::is_read_only)

@@ -77,13 +77,11 @@ impl LocalNode {
         let served = self.converger.with_kept(&view);
         let volumes = || served.volumes.values().chain(served.snapshot_volumes());
         let is_served = |brick: &Brick| {
-            volumes()
-                .flat_map(|volume| &volume.bricks)
-                .any(|own| own.reference() == brick.reference())
+            volumes().flat_map(|volume| &volume.bricks).any(|own| brick.carries(own))
         };
         if let Some(brick) = unowned.and_then(|it| it.bricks.iter().find(|brick| is_served(brick)))
         {
-            return Err(format!("{} is a volume's, and stays", brick.spec()));
+            return Err(format!("{} or its file system is a volume's, and stays", brick.spec()));
         }
         match unowned.filter(|unowned| unowned.are_on(view.me)) {
             Some(unowned) => self.supervisor.remove_bricks(&view, unowned).await,

@@ -148,6 +148,15 @@ mod tests {
         check(&[put(volume("c", &[3, 4])), drop], &[1, 2], false);
     }
 
+    /// Removing a brick snapshot removes its whole file system.
+    #[test]
+    fn a_brick_is_used_while_another_one_lies_on_its_file_system() {
+        let brick = Brick { mount_dir: "/b".into(), ..snapshot_brick(1) };
+        let is_used = |path: &str| sample::view(vec![sample::volume("w", &[path])]).is_used(&brick);
+        assert!(is_used("/run/gluster/snaps/a/brick1/w"));
+        assert!(!is_used("/run/gluster/snaps/a/brick10/w"));
+    }
+
     /// `remove-brick`, and `replace-brick`.
     #[test]
     fn bricks_that_a_volume_is_relieved_of_stay() {

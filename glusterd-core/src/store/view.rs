@@ -116,10 +116,10 @@ impl View {
         found
     }
 
-    /// Whether a volume has the brick.
+    /// Whether a volume has the brick, or another one on its file system.
     pub fn is_used(&self, brick: &Brick) -> bool {
         let mut bricks = self.volumes.values().flat_map(|volume| &volume.bricks);
-        bricks.any(|other| other.reference() == brick.reference())
+        bricks.any(|other| brick.carries(other))
     }
 
     /// Whether a brick of these volumes is on this node.
