@@ -311,7 +311,7 @@ fn check_text(volume: &str, brick: &BrickSpec) -> Result<(), Refusal> {
     // Stock takes it, and the volume never starts.
     if !is_volfile_word(&brick.path) {
         return Err(Refusal::staged(format!(
-            "brick path {brick} has a character that volume files cannot hold: a space, \" or \\"
+            "brick path {brick} has a character that volume files cannot hold: a space, \", \\ or `"
         )));
     }
     let component = brick.path.split('/').map(str::len).max().unwrap_or(0);

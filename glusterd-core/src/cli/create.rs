@@ -12,7 +12,7 @@ use super::motion::by_node;
 use super::set::{of_node, question};
 use crate::model::{
     Brick, BrickSpec, Credentials, Kind, Layout, Refusal, ThinArbiter, Transport, Volume, VolumeId,
-    VolumeName,
+    VolumeName, is_volfile_word,
 };
 use crate::ops::{Access, CommandHooks, Commit, MarkBricks, Operation, PlanContext, UnmarkBricks};
 use crate::options::Needs;
@@ -139,6 +139,10 @@ fn parse_thin_arbiter(dict: &Dict) -> Result<Option<ThinArbiter>, Refusal> {
     }
     let text = dict.str("ta-brick").unwrap_or("").trim();
     let spec = BrickSpec::parse(text).ok_or_else(|| Refusal::handler("Operation failed"))?;
+    if !is_volfile_word(&spec.host) || !is_volfile_word(&spec.path) {
+        let text = format!("thin arbiter {spec} has a character that volume files cannot hold");
+        return Err(Refusal::handler(text));
+    }
     Ok(Some(ThinArbiter { host: spec.host, path: spec.path }))
 }
 

@@ -1,12 +1,12 @@
 //! What a volfile can hold as one word. As stock's it is written without quotes.
 //!
-//! Facts: the tokens of libglusterfs/src/graph.l (v10.3).
+//! Facts: the tokens of libglusterfs/src/graph.l. Before that `preprocess` of graph.y gives what stands between backticks to a shell (v10.3).
 
 const KEYWORDS: [&str; 5] = ["volume", "type", "option", "subvolumes", "end-volume"];
 
 /// Whether a translator gets the text as it was given; otherwise the volfile cannot be read at all.
 pub fn is_volfile_word(text: &str) -> bool {
-    let breaks = |c: char| matches!(c, ' ' | '\t' | '\r' | '\n' | '"' | '\\');
+    let breaks = |c: char| matches!(c, ' ' | '\t' | '\r' | '\n' | '"' | '\\' | '`');
     !text.is_empty()
         && !text.starts_with('#')
         && !text.contains(breaks)
@@ -27,6 +27,7 @@ mod tests {
         check("", false);
         check("#1", false);
         check("a b", false);
+        check("a`b", false);
         check("/srv/\"b\"", false);
         check("a\\", false);
     }

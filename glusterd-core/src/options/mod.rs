@@ -19,6 +19,7 @@ mod of_data;
 mod opt;
 mod other_commands;
 mod own;
+mod pair_text;
 mod pattern;
 mod pool_keys;
 mod reset;

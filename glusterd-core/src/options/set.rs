@@ -15,6 +15,7 @@ use super::number;
 use super::opt::{Opt, Scope};
 use super::other_commands::{bitrot_key, quota_key};
 use super::own::is_own_key;
+use super::pair_text::check_pair_text;
 use super::pool_keys::POOL_KEYS;
 use super::rule::{RuleContext, check_rule, client_op_version, clients_understand, ruled, unless};
 use super::user_translator::user_translator;
@@ -177,10 +178,7 @@ fn stage_pair(
     graphs: &dyn Graphs,
     (at, key, value): (usize, &str, &str),
 ) -> Result<Staged, String> {
-    // Each pair is a line of the volume's files. Stock's daemon takes it, and does not start again.
-    if [key, value].iter().any(|text| text.contains(['\n', '\r'])) {
-        return Err("An option must not have a line break in its name or its value".into());
-    }
+    check_pair_text(key, value)?;
     of_another_command(set, pool, key, value)?;
     if key.starts_with("user.") {
         if key == SCHEDULE {

@@ -17,6 +17,8 @@ use async_trait::async_trait;
 use chrono::DateTime;
 use std::sync::Arc;
 
+/// Stock's CLI cuts a description there. A much longer one is a line that stock's daemon cannot read.
+const DESCRIPTION_BYTES_MAX: usize = 1024;
 const BARRIER: &str = "features.barrier";
 const DOWN: &str = "One or more bricks are not running. Please run volume status command to see brick \
                     status.\nAll bricks have to be online to take a snapshot.Please start the stopped \
@@ -64,6 +66,10 @@ impl CreateSnapshot {
         if self.description.as_ref().is_some_and(String::is_empty) {
             let text = "Snapshot cannot be created with empty description";
             return refused(text.to_owned(), errno::INTERNAL);
+        }
+        if self.description.as_ref().is_some_and(|text| text.len() > DESCRIPTION_BYTES_MAX) {
+            let text = format!("A description cannot exceed {DESCRIPTION_BYTES_MAX} bytes");
+            return refused(text, errno::INTERNAL);
         }
         let Some(volume) = view.volume(wanted) else {
             return refused(format!("Volume ({wanted}) does not exist "), errno::NO_VOLUME);
