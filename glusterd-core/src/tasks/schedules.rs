@@ -23,6 +23,9 @@ const CLOCKS_APART_S: u64 = 60;
 /// What has failed is tried again after this: a brick may be up by then.
 const AGAIN: Duration = Duration::from_secs(60);
 
+/// Tells the schedule's snapshots from those of the same name that an administrator has taken.
+const DESCRIPTION: &str = "Taken by the schedule in user.snapshots, which deletes it in its turn";
+
 const SNAP: u32 = 39;
 const CREATE: u32 = 1;
 const DELETE: u32 = 2;
@@ -43,6 +46,7 @@ impl ScheduledWork {
                 request.set_int("type", CREATE);
                 request.set_str("snapname", name);
                 request.set_str("volname1", volume);
+                request.set_str("description", DESCRIPTION);
             }
             ScheduledWork::Delete(name) => {
                 request.set_int("type", DELETE);
@@ -64,7 +68,10 @@ fn due(view: &View, volume: &Volume, now_s: u64) -> Vec<ScheduledWork> {
     for (interval, kept) in schedule.iter() {
         let name = format!("{}_{interval}", volume.name);
         let prefix = format!("{name}_GMT-");
-        let is_one = |snapshot: &&&Arc<VolumeSnapshot>| snapshot.name.as_str().starts_with(&prefix);
+        let is_one = |snapshot: &&&Arc<VolumeSnapshot>| {
+            snapshot.name.as_str().starts_with(&prefix)
+                && snapshot.description.as_deref() == Some(DESCRIPTION)
+        };
         let mut taken: Vec<_> = all.iter().filter(is_one).collect();
         // One from the future is from before the clock was set right. As the newest it would drive out what is taken now,
         // which would be due again at once.
@@ -198,7 +205,9 @@ mod tests {
 
     /// Makes it in the view.
     fn take(view: &mut View, name: &str, at_s: u64) {
-        let snapshot = VolumeSnapshot { created_ms: at_s * 1000, ..sample::snapshot(name, "v") };
+        let description = Some(DESCRIPTION.to_owned());
+        let snapshot =
+            VolumeSnapshot { created_ms: at_s * 1000, description, ..sample::snapshot(name, "v") };
         Arc::make_mut(&mut view.snapshots).insert(snapshot.name.clone(), Arc::new(snapshot));
     }
 
@@ -264,6 +273,19 @@ mod tests {
         let three = [("v_hourly", 60), ("v_hourly", HOUR_S), ("v_hourly", 2 * HOUR_S)];
         check("hourly=2", &three, &["-v_hourly_GMT-7200"]);
         check("nonsense", &[], &[]);
+    }
+
+    /// `gluster snapshot create v_daily v` gives such names.
+    #[test]
+    fn snapshots_that_were_taken_by_hand_stay() {
+        let mut view = View::alone(sample::ME);
+        for day in 1..4 {
+            let snapshot = Arc::new(sample::snapshot(&format!("v_daily_GMT-{day}"), "v"));
+            Arc::make_mut(&mut view.snapshots).insert(snapshot.name.clone(), snapshot);
+        }
+        let take = ScheduledWork::Take("v".into(), "v_daily".into());
+        assert_eq!(take.request().str("description"), Some(DESCRIPTION));
+        assert_eq!(due(&view, &scheduled("daily=1"), NOW_S), [take]);
     }
 
     #[test]
