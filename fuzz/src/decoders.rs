@@ -212,7 +212,8 @@ pub fn quota_files(bytes: &[u8]) {
     let mut parts = bytes.splitn(2, |byte| *byte == 0);
     let sum = String::from_utf8_lossy(parts.next().unwrap_or_default()).into_owned();
     if let Ok(list) = quota::parse(parts.next().unwrap_or_default(), &sum) {
-        let again = quota::parse(&quota::conf(&list), &quota::cksum(&list, OP_VERSION_MAX));
+        let again =
+            quota::parse(&quota::conf(&list, OP_VERSION_MAX), &quota::cksum(&list, OP_VERSION_MAX));
         assert_eq!(again, Ok(list));
     }
 }

@@ -91,9 +91,17 @@ pub(super) fn remove(path: &Path) -> io::Result<bool> {
 
 /// Names in a folder that are text; none if there is no folder. Half-written files are left out.
 pub(super) fn names(dir: &Path) -> Names {
+    all_names(dir).filter(|name| !name.ends_with(".tmp")).collect()
+}
+
+/// Those that [`names`] leaves out.
+pub(super) fn half_written(dir: &Path) -> impl Iterator<Item = String> {
+    all_names(dir).filter(|name| name.ends_with(".tmp"))
+}
+
+fn all_names(dir: &Path) -> impl Iterator<Item = String> + use<> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
-    names.filter(|name| !name.ends_with(".tmp")).collect()
+    entries.filter_map(|entry| entry.file_name().into_string().ok())
 }
 
 /// Removes files that `ours` tells and `keep` does not; whether there were any.

@@ -198,8 +198,12 @@ impl Mirror {
 pub(super) fn load_volume(dir: &Path, name: &VolumeName) -> Result<(Volume, FileState), String> {
     let info = disk::read_named(&dir.join("info"))?;
     let mut bricks = BTreeMap::new();
-    for file in disk::names(&dir.join("bricks")) {
-        let text = disk::read_named(&dir.join("bricks").join(&file))?;
+    // A brick's path may end as the name of a half-written file does.
+    let is_named = |file: &String| info.lines().any(|line| line.ends_with(&format!("={file}")));
+    let folder = dir.join("bricks");
+    for file in disk::names(&folder).into_iter().chain(disk::half_written(&folder).filter(is_named))
+    {
+        let text = disk::read_named(&folder.join(&file))?;
         bricks.insert(file, text);
     }
     let state = disk::read(&dir.join(NODE_STATE)).ok();

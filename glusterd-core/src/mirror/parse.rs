@@ -45,7 +45,8 @@ impl<'a> Lines<'a> {
             let bad = || ParseError::Line(line.chars().take(200).collect());
             line.split_once('=').filter(|(key, _)| !key.is_empty()).ok_or_else(bad)
         };
-        let pairs: Vec<_> = text.lines().map(pair).collect::<Result<_, _>>()?;
+        let pairs: Vec<_> =
+            text.lines().filter(|line| !line.is_empty()).map(pair).collect::<Result<_, _>>()?;
         let mut places: HashMap<&str, Vec<usize>> = HashMap::new();
         for (at, (key, _)) in pairs.iter().enumerate().rev() {
             places.entry(key).or_default().push(at);
@@ -158,11 +159,14 @@ pub fn volume(
         let Brick { host, path, .. } = brick(file(name)?)?;
         volume.thin_arbiter = Some(ThinArbiter { host, path });
     }
-    for number in lines.numbers_after("secondary") {
-        let key = format!("secondary{number}");
-        if let Some(value) = lines.take(&key) {
-            let read = session(number, value).ok_or_else(|| bad(&key, value, "no session"))?;
-            volume.sessions.push(read);
+    // Releases before 10 wrote the second word, and stock's daemon reads both.
+    for stem in ["secondary", "slave"] {
+        for number in lines.numbers_after(stem) {
+            let key = format!("{stem}{number}");
+            if let Some(value) = lines.take(&key) {
+                let read = session(number, value).ok_or_else(|| bad(&key, value, "no session"))?;
+                volume.sessions.push(read);
+            }
         }
     }
     volume.options = OptionList::from_newest_first(lines.rest().collect());
@@ -365,13 +369,26 @@ mod tests {
 
     /// Each new session gets the highest number and one.
     #[test]
-    fn a_session_with_any_number_is_read() {
+    fn a_session_with_any_number_and_of_any_release_is_read() {
         let mut written = sample::volume("v", &[]);
         let session = ReplicationSession { number: 65, ..sample::session("node3::sv") };
         written.sessions.push(session);
         let info = text::info_of(&written, 100_000, Release::default());
-        let read = volume(&written.name, &info, &BTreeMap::new(), None).unwrap();
-        assert_eq!((read.sessions, read.options), (written.sessions, written.options));
+        for info in [info.replace("secondary65=", "slave65="), info] {
+            let read = volume(&written.name, &info, &BTreeMap::new(), None).unwrap();
+            assert_eq!((&read.sessions, &read.options), (&written.sessions, &written.options));
+        }
+    }
+
+    #[test]
+    fn what_old_releases_left_out_stays_out() {
+        let mut old = Volume { credentials: Credentials::default(), ..sample::volume("v", &[]) };
+        let remote_id = VolumeId(Uuid::nil());
+        old.sessions.push(ReplicationSession { remote_id, ..sample::session("node3::sv") });
+        let info = text::info_of(&old, 100_000, Release::default());
+        assert!(info.contains("ssh://node3::sv\n") && !info.contains("=\n"), "{info}");
+        let read = volume(&old.name, &format!("{info}\n"), &BTreeMap::new(), None).unwrap();
+        assert_eq!((read.sessions, read.credentials), (old.sessions, old.credentials));
     }
 
     #[test]

@@ -10,17 +10,22 @@ use uuid::Uuid;
 /// First line; limits follow, 17 bytes each (gfid, then the kind).
 const HEADER: &[u8] = b"GlusterFS Quota conf | version: v1.2\n";
 const LIMIT_BYTES: usize = 17;
+/// Below [`HAS_KINDS`] limits follow without their kind. Such a file may stay when the op-version is raised.
+const OLD_HEADER: &[u8] = b"GlusterFS Quota conf | version: v1.1\n";
+const HAS_KINDS: u32 = 30_700;
 /// From here on stock sums up an empty file.
 const SUM_IS_ZERO: u32 = 70_000;
 
 pub const CONF: &str = "quota.conf";
 pub const CKSUM: &str = "quota.cksum";
 
-pub fn conf(list: &QuotaList) -> Vec<u8> {
-    let mut out = HEADER.to_vec();
+/// `op_version` is the pool's.
+pub fn conf(list: &QuotaList, op_version: u32) -> Vec<u8> {
+    let has_kinds = op_version >= HAS_KINDS;
+    let mut out = if has_kinds { HEADER } else { OLD_HEADER }.to_vec();
     for limit in &list.limits {
         out.extend_from_slice(limit.gfid.as_bytes());
-        out.push(limit.kind as u8);
+        out.extend(has_kinds.then_some(limit.kind as u8));
     }
     out
 }
@@ -29,7 +34,7 @@ pub fn conf(list: &QuotaList) -> Vec<u8> {
 pub fn cksum(list: &QuotaList, op_version: u32) -> String {
     let sum = match op_version {
         SUM_IS_ZERO.. => 0,
-        _ => checksum_in_order(&conf(list), op_version),
+        _ => checksum_in_order(&conf(list, op_version), op_version),
     };
     format!("cksum={sum}\nversion={}\n", list.version)
 }
@@ -45,20 +50,24 @@ pub fn parse(conf: &[u8], cksum: &str) -> Result<QuotaList, &'static str> {
     if conf.is_empty() {
         return Ok(QuotaList { version, limits: vec![] });
     }
-    let rest = conf.strip_prefix(HEADER).ok_or("not of version 1.2")?;
-    if !rest.len().is_multiple_of(LIMIT_BYTES) {
+    let (rest, limit_bytes) = match conf.strip_prefix(OLD_HEADER) {
+        Some(rest) => (rest, LIMIT_BYTES - 1),
+        None => (conf.strip_prefix(HEADER).ok_or("not of version 1.1 or 1.2")?, LIMIT_BYTES),
+    };
+    if !rest.len().is_multiple_of(limit_bytes) {
         return Err("cut off");
     }
-    if rest.len() / LIMIT_BYTES > QUOTA_LIMITS_MAX {
+    if rest.len() / limit_bytes > QUOTA_LIMITS_MAX {
         return Err("too many limits");
     }
     let limit = |bytes: &[u8]| {
         let kinds = [LimitKind::Usage, LimitKind::Objects];
-        let kind = kinds.into_iter().find(|kind| *kind as u8 == bytes[16]);
+        let kind =
+            kinds.into_iter().find(|kind| bytes.get(16).is_none_or(|code| *kind as u8 == *code));
         let gfid = Uuid::from_slice(&bytes[..16]).ok()?;
         Some(QuotaLimit { gfid, kind: kind? })
     };
-    let limits: Option<Vec<_>> = rest.chunks_exact(LIMIT_BYTES).map(limit).collect();
+    let limits: Option<Vec<_>> = rest.chunks_exact(limit_bytes).map(limit).collect();
     Ok(QuotaList { version, limits: limits.ok_or("an unknown kind of limit")? })
 }
 
@@ -78,17 +87,26 @@ mod tests {
     #[test]
     fn what_is_written_is_read() {
         for list in [list(), QuotaList::default()] {
-            let (conf, cksum) = (conf(&list), cksum(&list, 100_000));
+            let (conf, cksum) = (conf(&list, 100_000), cksum(&list, 100_000));
             assert_eq!(parse(&conf, &cksum).unwrap(), list);
         }
         assert_eq!(cksum(&list(), 100_000), "cksum=0\nversion=3\n");
         assert_ne!(cksum(&list(), 60_000), cksum(&QuotaList::default(), 60_000));
-        assert_eq!(conf(&list()).len(), HEADER.len() + 3 * LIMIT_BYTES);
+        assert_eq!(conf(&list(), 100_000).len(), HEADER.len() + 3 * LIMIT_BYTES);
+    }
+
+    #[test]
+    fn old_pools_have_limits_of_usage_alone() {
+        let file = [OLD_HEADER, &[1; 16], &[2; 16]].concat();
+        let list = parse(&file, "").unwrap();
+        assert!(list.limits.iter().map(|it| it.kind).eq([LimitKind::Usage; 2]));
+        assert_eq!(conf(&list, 30_600), file);
+        assert_eq!(parse(&file[..file.len() - 1], ""), Err("cut off"));
     }
 
     #[test]
     fn bad_files_say_why() {
-        let good = conf(&list());
+        let good = conf(&list(), 100_000);
         assert_eq!(parse(b"", "").unwrap(), QuotaList::default());
         for end in 1..good.len() {
             let whole = end >= HEADER.len() && (end - HEADER.len()).is_multiple_of(LIMIT_BYTES);

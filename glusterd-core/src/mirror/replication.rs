@@ -17,14 +17,17 @@ use std::path::Path;
 /// Written by the monitor as well, and never chosen: it follows from the ids of both volumes.
 const TIME_ATTRIBUTE: &str = "stime-xattr-prefix";
 
-/// Reads what `secondaryN` says in `info`: `NODE:ssh://[USER@]HOST::VOLUME:ID`.
+/// Reads what `secondaryN` says in `info`: `NODE:ssh://[USER@]HOST::VOLUME:ID`. Releases before 3.8 wrote no id.
 pub(super) fn session(number: u32, text: &str) -> Option<ReplicationSession> {
     let (owner, url) = text.split_once(':')?;
     Some(ReplicationSession {
         number,
         owner: NodeId::parse(owner)?,
         secondary: SecondaryVolume::parse(url)?,
-        remote_id: VolumeId::parse(url.rsplit_once(':')?.1)?,
+        remote_id: match url.rsplit_once("::")?.1.split_once(':') {
+            Some((_, id)) => VolumeId::parse(id)?,
+            None => VolumeId(uuid::Uuid::nil()),
+        },
         state: ReplicationState::Created,
         starts: 0,
         settings: Vec::new(),

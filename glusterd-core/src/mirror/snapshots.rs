@@ -8,7 +8,7 @@ use super::note::Note;
 use super::parse;
 use super::text;
 use super::tree::{Mirror, Observed, Report};
-use crate::model::{SnapshotName, Volume, VolumeName, VolumeSnapshot};
+use crate::model::{SnapshotName, Volume, VolumeId, VolumeName, VolumeSnapshot};
 use crate::store::View;
 use std::collections::BTreeSet;
 use std::fs;
@@ -88,9 +88,10 @@ impl Mirror {
         let mut own = Report::default();
         self.volume(view, &snapshot.volume, observed, &mut own);
         report.damage.extend(own.damage);
-        // Of an earlier snapshot of the same name.
+        // Of an earlier snapshot of the same name. Stock's daemon keeps files of replication sessions there too.
         let keep: Names = ["info", snapshot.volume.name.as_str()].map(str::to_owned).into();
-        for name in disk::names(&dir).difference(&keep) {
+        let is_of_volume = |name: &&String| VolumeId::parse(name).is_some();
+        for name in disk::names(&dir).difference(&keep).filter(is_of_volume) {
             report.note(&dir.join(name), fs::remove_dir_all(dir.join(name)));
         }
     }

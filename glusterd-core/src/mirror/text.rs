@@ -62,8 +62,10 @@ pub fn info_of(volume: &Volume, op_version: u32, release: Release) -> String {
     line("version", &volume.version);
     line("transport-type", &volume.transport.code());
     line("volume-id", &volume.id);
-    line("username", &volume.credentials.username);
-    line("password", &volume.credentials.password);
+    if volume.credentials.exist() {
+        line("username", &volume.credentials.username);
+        line("password", &volume.credentials.password);
+    }
     line("op-version", &volume.op_version);
     line("client-op-version", &volume.client_op_version);
     if op_version >= 30_706 {

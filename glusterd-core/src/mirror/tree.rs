@@ -319,7 +319,7 @@ impl Mirror {
         let dir = self.files_of(volume);
         let on = volume.options.is_on("features.quota");
         let files = [
-            (quota::CONF, quota::conf(&volume.quota)),
+            (quota::CONF, quota::conf(&volume.quota, view.op_version())),
             (quota::CKSUM, quota::cksum(&volume.quota, view.op_version()).into_bytes()),
         ];
         for (name, bytes) in files {

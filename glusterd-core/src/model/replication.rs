@@ -120,6 +120,7 @@ pub struct ReplicationSession {
     /// The node at which it was created.
     pub owner: NodeId,
     pub secondary: SecondaryVolume,
+    /// Nil if an old release has not noted it. The next start does.
     pub remote_id: VolumeId,
     pub state: ReplicationState,
     /// Grows with every start, forced ones too: monitors that have died are started at once then.
@@ -140,7 +141,8 @@ impl ReplicationSession {
 
     /// What `secondaryN` says in the volume's `info`.
     pub fn info_text(&self) -> String {
-        format!("{}:{}:{}", self.owner, self.secondary.url(), self.remote_id)
+        let text = format!("{}:{}", self.owner, self.secondary.url());
+        if self.remote_id.0.is_nil() { text } else { format!("{text}:{}", self.remote_id) }
     }
 
     pub fn setting(&self, name: &str) -> Option<&str> {

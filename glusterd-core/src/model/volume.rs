@@ -85,6 +85,13 @@ pub struct Credentials {
     pub password: String,
 }
 
+impl Credentials {
+    /// Volumes that were created before GlusterFS 3.3 have none, and no later release gives them any.
+    pub fn exist(&self) -> bool {
+        !self.username.is_empty() && !self.password.is_empty()
+    }
+}
+
 /// The thin arbiter's brick; one serves every subvolume. It is no brick of the volume's list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "(String, String)")]

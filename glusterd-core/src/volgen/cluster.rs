@@ -33,7 +33,7 @@ pub(super) fn client(
     if let Some(family) = build.volume.options.value("transport.address-family") {
         node.set("transport.address-family", family);
     }
-    if build.trusted {
+    if build.trusted && build.volume.credentials.exist() {
         node.set("username", &*build.volume.credentials.username);
         node.set("password", &*build.volume.credentials.password);
     }

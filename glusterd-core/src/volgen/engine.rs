@@ -188,8 +188,10 @@ pub(super) fn set_ssl(node: &mut TranslatorNode, build: &Build<'_>) {
 /// Lets clients with the volume's credentials attach to a server under the name `path`.
 pub(super) fn set_login(server: &mut TranslatorNode, volume: &Volume, path: &str) {
     let Credentials { username, password } = &volume.credentials;
-    server.set(format!("auth.login.{path}.allow"), username);
-    server.set(format!("auth.login.{username}.password"), password);
+    if volume.credentials.exist() {
+        server.set(format!("auth.login.{path}.allow"), username);
+        server.set(format!("auth.login.{username}.password"), password);
+    }
     server.set("auth-path", path);
 }
 
