@@ -6,7 +6,7 @@
 use super::common::{COMMIT, STAGING, all_done};
 use crate::model::{NodeId, Refusal, Volume};
 use crate::ops::{GaneshaStep, NodeRequest, PlanContext, StepGanesha};
-use crate::options::{OptionChange, is_exported};
+use crate::options::{OptionChange, ganesha_is_on, is_exported};
 
 async fn at(cx: &PlanContext<'_>, node: NodeId, step: GaneshaStep) -> Result<(), Refusal> {
     all_done(cx.view, cx.ask_all(vec![node], StepGanesha { step }).await, COMMIT).map(drop)
@@ -58,6 +58,26 @@ pub async fn change_exports(cx: &PlanContext<'_>, change: &OptionChange) -> Resu
         }
     }
     Ok(())
+}
+
+/// For `ganesha.enable off` on a volume that has it off. A command whose daemon died may have left the export, and this repeats it.
+/// Returns whether there was one.
+///
+/// # Errors
+/// There is such an export, and its file stays.
+pub async fn end_left_export(cx: &PlanContext<'_>, volume: &Volume) -> Result<bool, Refusal> {
+    let (name, global) = (|| volume.name.to_string(), &cx.view.global);
+    if ganesha_is_on(global).is_err()
+        || is_exported(global, volume)
+        || here(cx, GaneshaStep::FindExport { volume: name() }).await.is_err()
+    {
+        return Ok(false);
+    }
+    if let Err(refusal) = everywhere(cx, GaneshaStep::Follow { volume: name(), file: false }).await
+    {
+        tracing::warn!(refusal.text, "NFS-Ganesha may still export a volume until its next start");
+    }
+    here(cx, GaneshaStep::Follow { volume: name(), file: true }).await.map(|()| true)
 }
 
 /// Part of what a node says that cannot do what [`ended_exports`] has for it.

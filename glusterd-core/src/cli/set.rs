@@ -5,7 +5,7 @@
 
 use super::common::{self, CommandArgs, STAGING, blamed};
 use super::encryption::check_encryption;
-use super::exports::{EXPORT_STAYS, change_exports, ended_exports};
+use super::exports::{EXPORT_STAYS, change_exports, end_left_export, ended_exports};
 use super::graphs::VolumeGraphs;
 use super::masters;
 use super::replication::refuse_deafness;
@@ -17,8 +17,8 @@ use crate::ops::{
     PlanContext, Responses,
 };
 use crate::options::{
-    Needs, NodeFacts, OptionChange, PoolOptions, Set, Target, apply_set, help_text, help_xml,
-    stage_set,
+    EXPORTED, Needs, NodeFacts, OptionChange, PoolOptions, Set, Target, apply_set, help_text,
+    help_xml, stage_set,
 };
 use crate::rpc::Dict;
 use crate::store::{Edit, View};
@@ -84,7 +84,15 @@ impl Operation for SetVolume {
         let target = target(cx.view, volume)?;
         match target {
             Target::Pool => masters::check(cx.view, cx.node.built_in_store, pairs)?,
-            Target::Volume(volume) => refuse_deafness(cx.view.options(), volume, pairs)?,
+            Target::Volume(volume) => {
+                refuse_deafness(cx.view.options(), volume, pairs)?;
+                let ends_export =
+                    matches!(&pairs[..], [(key, value)] if key == EXPORTED && value == "off");
+                if ends_export && end_left_export(cx, volume).await? {
+                    common::put_id(cx.view, volume.name.as_str(), reply);
+                    return Ok(None);
+                }
+            }
         }
         let set = Set { target, pairs, special };
         let pool = pool(cx.view);

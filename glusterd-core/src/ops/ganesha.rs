@@ -12,6 +12,8 @@ pub enum GaneshaStep {
     Export { volume: String, on: bool },
     /// Writes the volume's export to the folder that all nodes share, or removes it from there.
     WriteExport { volume: String, on: bool },
+    /// Is the volume's export in the folder that all nodes share?
+    FindExport { volume: String },
     /// Brings the configuration to where NFS-Ganesha of this node reads it, and starts it; or the way back.
     Service { on: bool },
     /// Sets up the cluster of NFS servers, or takes it down: on one node for all.

@@ -48,6 +48,11 @@ impl LocalNode {
                 let arguments = [SHARED, word(on), volume.as_str()];
                 self.script("create-export-ganesha.sh", &arguments, failed).await
             }
+            GaneshaStep::FindExport { volume } => {
+                let names = self.host.list(&format!("{SHARED}/exports")).await.unwrap_or_default();
+                let is_there = names.contains(&format!("export.{volume}.conf"));
+                is_there.then_some(()).ok_or_else(|| Refusal::staged("There is no such export"))
+            }
             GaneshaStep::Service { on } => self.switch_ganesha(*on).await,
             GaneshaStep::Cluster { on: true } => {
                 self.let_statd_in().await;

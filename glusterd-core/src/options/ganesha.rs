@@ -4,7 +4,7 @@
 
 use crate::model::{Global, OptionList, Refusal, Volume};
 
-pub(super) const EXPORTED: &str = "ganesha.enable";
+pub const EXPORTED: &str = "ganesha.enable";
 pub(super) const SWITCH: &str = "nfs-ganesha";
 /// NFS-Ganesha caches what other clients may change.
 pub(super) const CACHE_INVALIDATION: &str = "features.cache-invalidation";
@@ -25,7 +25,9 @@ pub fn end_export(options: &mut OptionList) {
     }
 }
 
-pub(super) fn ganesha_is_on(global: &Global) -> Result<(), String> {
+/// # Errors
+/// The pool's switch is off: the text for the user.
+pub fn ganesha_is_on(global: &Global) -> Result<(), String> {
     match global.options.flag(SWITCH) {
         Some(true) => Ok(()),
         _ => Err("The option nfs-ganesha should be enabled before setting ganesha.enable.".into()),

@@ -37,7 +37,7 @@ pub use apply::{OptionChange, apply_set, switch_ganesha};
 pub use creation::{refresh_op_versions, set_client_threads, set_creation_defaults};
 pub use facts::{NodeFacts, OldClient};
 pub use feature::{disable_bitrot, disable_quota, enable_bitrot, enable_inode_quota, enable_quota};
-pub use ganesha::{end_export, is_exported};
+pub use ganesha::{EXPORTED, end_export, ganesha_is_on, is_exported};
 pub use get::{Values, all_of_pool, all_of_volume, one_of_pool, one_of_volume};
 pub use help::{help_text, help_xml};
 pub use map::OptionMap;

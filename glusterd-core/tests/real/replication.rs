@@ -227,6 +227,12 @@ fn nfs_ganesha_gets_and_loses_exports_by_its_scripts() {
     field.must(1, "volume set v ganesha.enable off");
     calls(1, &[status, "dbus-send.sh DIR off v", "create-export-ganesha.sh DIR off v"]);
     calls(2, &[status, "dbus-send.sh DIR off v"]);
+    // As when a daemon has died between the change and the last script.
+    let left = "cd /run/gluster/shared_storage/nfs-ganesha && mkdir exports && touch exports/export.v.conf";
+    must(field.node(1), left);
+    assert!(field.gluster(2, "volume set v ganesha.enable off").err.contains("already 'off'"));
+    field.must(1, "volume set v ganesha.enable off");
+    calls(1, &[status, "dbus-send.sh DIR off v", "create-export-ganesha.sh DIR off v"]);
     field.must(2, "volume set v ganesha.enable on");
     calls(1, &[status, "dbus-send.sh DIR on v"]);
     field.must(1, "volume stop v");
