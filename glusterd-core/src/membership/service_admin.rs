@@ -154,9 +154,7 @@ impl ServiceAdmin {
             revision,
             members: view.peers.values().map(member).collect(),
             pools,
-            ..ServiceStatus::new(&self.url, info, self.reason().or(full), |name| {
-                called(&view, name)
-            })
+            ..ServiceStatus::new(&self.url, info, self.reason(full), |name| called(&view, name))
         };
         let text = serde_json::to_string(&status).expect("texts and truth values only");
         TextRsp { text, ..TextRsp::default() }
@@ -170,16 +168,17 @@ impl ServiceAdmin {
         (error.kind == ErrorKind::StorageFull).then(|| format!("It takes no writes: {error}"))
     }
 
-    fn reason(&self) -> Option<String> {
+    /// `full`: from [`ServiceAdmin::why_full`]. The comparison of the files writes, and does not end while the service is full.
+    fn reason(&self, full: Option<String>) -> Option<String> {
         if let Some(why) = trouble(&self.store, self.own.as_deref()) {
             return Some(why);
         }
         match &*self.store.readiness().borrow() {
-            Readiness::Ready => None,
+            Readiness::Ready => full,
             Readiness::Held(why) => Some(why.to_string()),
-            Readiness::Comparing => {
-                Some("this node is comparing it with the files in its working directory".to_owned())
-            }
+            Readiness::Comparing => full.or(Some(
+                "this node is comparing it with the files in its working directory".into(),
+            )),
         }
     }
 

@@ -207,6 +207,10 @@ fn an_etcd_that_is_full_is_not_said_to_take_changes() {
     sandbox.until("changes are possible", SETTLE, says("Changes: possible"));
     sandbox.sh("for n in $(seq 50); do head -c 300000 /dev/zero | tr '\\0' x | ETCDCTL_API=3 etcdctl put junk || break; done");
     sandbox.until("the status tells", SETTLE, says("It takes no writes"));
+    // A daemon that starts now never gets through the comparison of its files.
+    sandbox.end("TERM");
+    sandbox.start();
+    sandbox.until("it still tells", SETTLE, says("It takes no writes"));
 }
 
 /// As by the snapshot of a virtual machine: all of the brick is as it was, so no other copy blames it.
