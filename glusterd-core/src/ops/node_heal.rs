@@ -22,8 +22,13 @@ impl LocalNode {
         let ended = self.host.output(&command, HEAL_TOOL_TIMEOUT, OUTPUT_BYTES_MAX).await;
         let (exit, output) =
             ended.map_err(|error| Refusal::staged(format!("glfsheal: {}", reason(&error))))?;
+        let is_cut = output.len() as u64 >= OUTPUT_BYTES_MAX;
         let output = String::from_utf8_lossy(&output).into_owned();
         match exit {
+            _ if is_cut => Err(Refusal::staged(format!(
+                "Too many files wait to be healed for one answer. 'gluster volume heal {} info' lists them",
+                asked.volume
+            ))),
             exit if exit.is_success() => Ok(output),
             Exit::TimedOut => {
                 let text = format!("glfsheal has not ended within {HEAL_TOOL_TIMEOUT:?}");
