@@ -277,9 +277,9 @@ fn no_undo_turns_granular_healing_on_while_a_copy_is_behind() {
     assert!(refused.err.contains("the copy on node3 lacks changes"), "{refused:?}");
 }
 
-/// Stock's daemon takes them, and cannot read its files afterwards.
+/// Stock's daemon takes them. It cannot read its files after a line break, and mounts give what stands in backticks to a shell.
 #[test]
-fn line_breaks_stay_out_of_the_files() {
+fn line_breaks_and_backticks_stay_out_of_the_files() {
     let sandbox = Sandbox::started(Kind::Ours);
     sandbox.must("volume create v replica 2 node1:/srv/b/{v,w} force");
     sandbox.must("volume start v");
@@ -292,7 +292,26 @@ fn line_breaks_stay_out_of_the_files() {
         let done = sandbox.sh(&format!("gluster --mode=script volume {command}"));
         assert!(done.err.contains("must not have a line break"), "{command}: {done:?}");
     }
+    assert_eq!(sandbox.sh("mount -t glusterfs node1:/v /mnt/m").exit, 0);
+    let set = sandbox.sh("gluster volume set v cluster.extra-hash-regex '`touch${IFS}/run/ran`a'");
+    assert_eq!(sandbox.sh("mkdir /mnt/n && mount -t glusterfs node1:/v /mnt/n").exit, 0);
+    assert!(!sandbox.path("/run/ran").exists(), "a mount has run a command");
+    assert!(set.err.contains("must not have a backtick"), "{set:?}");
+    for bricks in ["'node1:/srv/b/a`b'", "replica 2 thin-arbiter 1 node1:/srv/b/{a,b} 'node1:/t`a'"]
+    {
+        let done = sandbox.sh(&format!("gluster --mode=script volume create w {bricks} force"));
+        assert!(done.err.contains("volume files cannot hold"), "{bricks}: {done:?}");
+    }
     assert_eq!(sandbox.sh("cat /var/lib/glusterd/vols/*/info"), before);
+}
+
+/// It would be gone with the clone or the restored volume that the file system is mounted for.
+#[test]
+fn no_brick_is_made_among_the_mounts_of_snapshots() {
+    let sandbox = Sandbox::started(Kind::Ours);
+    sandbox.sh("mkdir -p /run/gluster/snaps/c/brick1");
+    let done = sandbox.gluster("volume create v node1:/var/run/gluster/snaps/c/brick1/v force");
+    assert!(done.err.contains("would lie on the file system of a snapshot"), "{done:?}");
 }
 
 /// Whichever of the two volumes has begun the process, the other one runs on in it.
@@ -320,6 +339,63 @@ fn a_renamed_volume_leaves_a_shared_process_to_the_others() {
         writer.end(&sandbox);
         assert!(sandbox.sh("pgrep -x glusterfsd").out.contains(&shared), "{order:?}");
     }
+}
+
+/// The brick that has begun the process is replaced, and so is one that was attached.
+#[test]
+fn bricks_that_were_replaced_while_a_daemon_was_down_leave_a_shared_process_to_the_others() {
+    let field = pool();
+    field.must(1, "volume set all cluster.brick-multiplex on");
+    for name in ["u", "v", "w"] {
+        field.must(1, &format!("volume create {name} replica 3 node{{1,2,3}}:/srv/b/{name} force"));
+        field.must(1, &format!("volume start {name}"));
+    }
+    let shared = field.node(3).sh("pgrep -x glusterfsd").out;
+    assert_eq!(shared.lines().count(), 1);
+    field.mount("w");
+    let writer = Writer::begin(&field.client);
+    field.node(3).end("TERM");
+    field.until("it is away", SETTLE, |field| field.connected(1) == 1);
+    for name in ["u", "v"] {
+        let bricks = format!("node3:/srv/b/{name} node2:/srv/b/{name}2");
+        field.must(1, &format!("volume replace-brick {name} {bricks} commit force"));
+    }
+    field.start(3);
+    let open = format!("ls -l /proc/{}/fd", shared.trim());
+    field.until("both have left", SETTLE, |field| {
+        let open = field.node(3).sh(&open).out;
+        !open.contains("/srv/b/u") && !open.contains("/srv/b/v")
+    });
+    assert_eq!(field.node(3).sh("pgrep -x glusterfsd").out, shared);
+    writer.end(&field.client);
+}
+
+/// Files of that name are half-written ones otherwise.
+#[test]
+fn a_brick_whose_path_ends_in_tmp_is_taken_over() {
+    let sandbox = Sandbox::started(Kind::Ours);
+    sandbox.must("volume create v node1:/srv/b/scratch.tmp force");
+    sandbox.end("TERM");
+    assert_eq!(sandbox.sh("rm -r /var/lib/glusterd/coordination").exit, 0);
+    sandbox.start();
+    sandbox.must("volume start v");
+}
+
+/// Volumes from before GlusterFS 3.3 have no login.
+#[test]
+fn a_volume_of_an_old_release_is_served() {
+    let sandbox = Sandbox::started(Kind::Ours);
+    sandbox.must("volume create v replica 2 node1:/srv/b/{v,w} force");
+    sandbox.end("TERM");
+    let age = r#"cd /var/lib/glusterd && rm -r coordination && sed -i '/^username=/d; /^password=/d' vols/v/info"#;
+    assert_eq!(sandbox.sh(age).exit, 0);
+    sandbox.start();
+    sandbox.must("volume start v");
+    assert_eq!(sandbox.sh("mount -t glusterfs node1:/v /mnt/m && touch /mnt/m/f").exit, 0);
+    assert!(
+        !sandbox.read("/var/lib/glusterd/vols/v/info").contains("=\n"),
+        "stock's daemon would not start"
+    );
 }
 
 /// The usual way to begin again, and to make a new node of a copy.
