@@ -15,7 +15,9 @@ use super::status::status;
 use crate::boot::{CoordinatorCommand, Settings};
 use crate::membership::{noted_generation, noted_node, noted_pool};
 use crate::model::{NodeId, set_daemon_port};
-use crate::store::transfer::{Records, alive, generation, pools, set_generation, set_members};
+use crate::store::transfer::{
+    Records, alive, generation, pools, read_state, set_generation, set_members,
+};
 use crate::store::{Generation, LastChange, Pool};
 use anyhow::{Context, bail, ensure};
 use coord_api::{Coordinator, ErrorKind, without_parameters};
@@ -123,7 +125,10 @@ impl Relocation {
         let there = to.generation(pool).await?;
         let is_done = changed == 0 && left.moved_to.is_some() && there.parent == left.is.id;
         if !is_done {
-            self.begin_generation(&to, pool, [&left, &there], None).await?;
+            // The pool may go on in the source before its nodes are given the new url. They ask then, as after a restore.
+            let (copied, _) =
+                read_state(&*from.store, pool).await.with_context(|| from.url.to_owned())?;
+            self.begin_generation(&to, pool, [&left, &there], Some(copied.last_change)).await?;
             // One service may have several names: then the pool is where it was.
             if from.generation(pool).await?.is != to.generation(pool).await?.is {
                 let left = Generation { moved_to: Some(target.to_owned()), ..left };

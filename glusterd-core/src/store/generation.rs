@@ -27,7 +27,7 @@ pub struct Generation {
     /// The URL of the service that the pool was copied to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved_to: Option<String>,
-    /// The latest restores of a backup that have led to it.
+    /// The latest restores of a backup, and copies from another service, that have led to it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restores: Vec<BackupRestore>,
     /// The latest quorums of the built-in store that were forced on the way to it.
@@ -42,7 +42,7 @@ const RESTORES_MAX: usize = 16;
 pub struct BackupRestore {
     /// The number of the generation that it has made.
     pub into: u32,
-    /// The last change that the restoring node had followed, or that somebody has decided on since.
+    /// The last change that the restoring node had followed, or that was copied, or that somebody has decided on since.
     pub after: LastChange,
 }
 

@@ -9,7 +9,7 @@ use super::keys::{ALIVE, CONFIG, MEMBERS, Pool, RecordKind, member, node_of};
 use super::records;
 use super::records::MemberRecord;
 use super::view::Freshness;
-use super::view_builder::ViewBuilder;
+use super::view_builder::{VersionedView, ViewBuilder};
 use crate::model::{NodeId, Peer};
 use bytes::Bytes;
 use coord_api::{
@@ -333,14 +333,25 @@ pub async fn set_generation(
 /// # Errors
 /// The errors of reads and writes.
 pub async fn note_forced_store(store: &dyn Coordinator, pool: Pool) -> coord_api::Result<()> {
+    let (state, mut generation) = read_state(store, pool).await?;
+    generation.note_forced_quorum(state.last_change, &state.view);
+    set_generation(store, pool, &generation).await
+}
+
+/// The pool as a node would see it that followed the store now.
+///
+/// # Errors
+/// The errors of a read.
+pub async fn read_state(
+    store: &dyn Coordinator,
+    pool: Pool,
+) -> coord_api::Result<(VersionedView, Generation)> {
     let found = listed(store, &pool.prefix()).await?;
     let mut builder = ViewBuilder::new(pool, NodeId::fresh());
     // A record that cannot be read makes returning nodes ask more often, not less.
     found.entries.iter().for_each(|entry| drop(builder.put(entry)));
     let state = builder.versioned_view(found.revision, Freshness::Current, None);
-    let mut generation = builder.generation().clone();
-    generation.note_forced_quorum(state.last_change, &state.view);
-    set_generation(store, pool, &generation).await
+    Ok((state, builder.generation().clone()))
 }
 
 async fn listed(store: &dyn Coordinator, prefix: &Prefix) -> coord_api::Result<Snapshot> {
