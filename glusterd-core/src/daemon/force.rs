@@ -19,15 +19,21 @@ use crate::store::transfer::{Records, note_forced_store};
 use anyhow::{Context, bail, ensure};
 use backend_local::{ForcedStore, StoreMember, preview_new_quorum};
 use std::fmt::Write;
+use std::path::Path;
 use std::sync::Arc;
 
 /// As it stands in the command history.
 const COMMAND: &str = "glusterd coordinator force-new-quorum --yes";
 
+/// In the working directory from before the store is forced until its records say so.
+const UNFINISHED: &str = "coordination/forcing";
+const REPEAT: &str = "a quorum was forced, and that is not noted in the store yet: changes that other nodes have made meanwhile could \
+                      be dropped without a question. Give this command again with --yes before you start glusterd";
+
 /// Does it if `yes`, else says what would come of it. Returns what to print.
 ///
 /// # Errors
-/// What to tell the user; nothing was changed.
+/// What to tell the user; nothing was changed, or it says how to finish.
 pub async fn force_new_quorum(
     settings: &Settings,
     yes: bool,
@@ -40,6 +46,9 @@ pub async fn force_new_quorum(
     );
     let config = stopped_store(settings);
     let place = config.dir.display().to_string();
+    let unfinished = settings.workdir.join(UNFINISHED).display().to_string();
+    let host = machine(settings);
+    let was_cut_off = Path::new(&unfinished).exists();
     let refused = async {
         let found = preview_new_quorum(&config).await.context(place.clone())?;
         if !found.is_sole {
@@ -49,9 +58,14 @@ pub async fn force_new_quorum(
         anyhow::Ok(found)
     };
     let done = match refused.await {
-        Ok(found) if found.is_sole => return Ok(sole()),
+        Ok(found) if found.is_sole && !was_cut_off => return Ok(sole()),
+        Ok(found) if found.is_sole && !yes => bail!(REPEAT),
+        Ok(found) if found.is_sole => Ok(found),
         Ok(found) if !yes => bail!("nothing has been changed yet.\n{}", outlook(&found)),
-        Ok(_) => backend_local::force_new_quorum(&config).await.context(place),
+        Ok(_) => {
+            host.write_synced(&unfinished, b"").await.context(unfinished.clone())?;
+            backend_local::force_new_quorum(&config).await.context(place)
+        }
         Err(error) if !yes => return Err(error),
         Err(error) => Err(error),
     };
@@ -63,16 +77,8 @@ pub async fn force_new_quorum(
         eprintln!("glusterd: this is not noted in cmd_history.log: {error}");
     }
     let done = done?;
-    if done.is_sole {
-        return Ok(sole());
-    }
-    let stopped = note_in_records(settings, open).await.unwrap_or_else(|error| {
-        eprintln!(
-            "glusterd: changes that other nodes have made meanwhile may be dropped without a question when they \
-             return: {error:#}"
-        );
-        String::new()
-    });
+    let stopped = note_in_records(settings, open).await.context(REPEAT)?;
+    host.unlink(&unfinished).await.context(unfinished)?;
     Ok(format!(
         "{stopped}This node is the only master of the store now, with {} changes. Start glusterd.\n\
          Nodes of the pool that run or return come over by themselves. Those that will not: \

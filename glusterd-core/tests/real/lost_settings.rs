@@ -155,6 +155,40 @@ fn nodes_that_miss_a_move_change_nothing_though_they_have_a_quorum() {
     is_one_pool(&field, &ran);
 }
 
+/// The nodes start with the built-in store once more, as at a boot, and a volume is deleted there.
+#[test]
+fn a_pool_that_went_on_after_it_was_copied_is_asked_about() {
+    let field = Field::new(Plan::of(Backend::Etcd, 3));
+    let url = named(&field);
+    choose(&field, &NODES, LOCAL);
+    field.each(&NODES, |node| field.start(node));
+    probe(&field, 1);
+    field.await_masters();
+    field.must(1, "volume create old node1:/srv/b/old force");
+    field.each(&NODES, |node| field.node(node).end("TERM"));
+    let copied = field.node(1).sh(&format!("glusterd coordinator copy {LOCAL} {url}"));
+    assert!(copied.out.contains("compared: equal"), "{copied:?}");
+    field.each(&NODES, |node| field.start(node));
+    field.until("it is deleted", SETTLE, |field| field.gluster(1, "volume delete old").exit == 0);
+    exchange(&field, &NODES, &url);
+    holds(&field, 1, &["copied from another service, without changes"]);
+    assert_eq!(field.must(1, "volume list"), "a\n");
+}
+
+/// The file is what the command leaves if it dies after it has exchanged the store.
+#[test]
+fn a_forced_quorum_that_was_cut_off_is_finished_by_repeating_it() {
+    let field = Field::pool(Plan::of(Backend::Local, 2), 2);
+    let (node, force) = (field.node(1), "glusterd coordinator force-new-quorum --yes");
+    field.must(1, "volume create a node1:/srv/b/a force");
+    field.each(&[1, 2], |node| field.node(node).end("TERM"));
+    assert_eq!(node.sh("touch /var/lib/glusterd/coordination/forcing").exit, 0);
+    let finished = node.sh(force);
+    assert!(finished.out.contains("only master of the store now"), "{finished:?}");
+    assert!(node.sh("glusterd coordinator dump local:").out.contains("forced_at"));
+    assert!(node.sh(force).out.contains("nothing has to be forced"));
+}
+
 /// Of two nodes the second one was forced to go on alone, and has moved since. The first one, which was the only master, returns.
 #[test]
 fn a_master_that_returns_late_changes_nothing() {
