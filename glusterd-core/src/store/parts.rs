@@ -3,14 +3,16 @@
 use super::edit::Edit;
 use super::live::{CommitError, Store};
 use super::view_builder::VersionedView;
-use coord_api::ErrorKind;
+use coord_api::{ErrorKind, Key};
+use std::collections::HashSet;
 use std::time::Duration;
 
 /// Most fit into one change; those with long lists of quota limits do not.
 const EDITS_AT_ONCE: usize = 20;
 
 impl Store {
-    /// The first change is guarded by `versioned`, each other one by what the one before it has made.
+    /// The first change is guarded by `versioned`, each other one by what the one before it has made, as long as nobody else has
+    /// changed the volumes, snapshots or options that are still to be written.
     ///
     /// # Errors
     /// As of [`Store::commit`]; the changes before it stay.
@@ -21,6 +23,7 @@ impl Store {
         patience: Duration,
     ) -> Result<(), CommitError> {
         let (mut left, mut at_once) = (edits, EDITS_AT_ONCE);
+        let planned = versioned.clone();
         while !left.is_empty() {
             let (some, rest) = left.split_at(at_once.min(left.len()));
             match self.commit(&versioned, some).await {
@@ -28,6 +31,10 @@ impl Store {
                     let newer = self.followed_to(revision, patience).await;
                     versioned = newer.ok_or(CommitError::Refused(ErrorKind::Timeout.into()))?;
                     left = rest;
+                    let done = &edits[..edits.len() - left.len()];
+                    if is_overtaken(&planned, &versioned, done, left) {
+                        return Err(CommitError::Conflict);
+                    }
                 }
                 Err(CommitError::Refused(error)) if some.len() > 1 && is_too_much(&error) => {
                     at_once = some.len() / 2;
@@ -37,6 +44,27 @@ impl Store {
         }
         Ok(())
     }
+}
+
+/// Whether a record that `left` writes, and `done` has not, is another one `now` than when they were planned.
+fn is_overtaken(
+    planned: &VersionedView,
+    now: &VersionedView,
+    done: &[Edit],
+    left: &[Edit],
+) -> bool {
+    let pool = planned.pool;
+    let key_of = |edit: &Edit| match edit {
+        Edit::PutVolume(volume) | Edit::TakeVolume(volume, _) => Some(pool.volume(&volume.name)),
+        Edit::DeleteVolume(name) | Edit::ForgetVolume(name) => Some(pool.volume(name)),
+        Edit::PutSnapshot(it) | Edit::TakeSnapshot(it) => Some(pool.snapshot(&it.name)),
+        Edit::DeleteSnapshot(name) | Edit::ForgetSnapshot(name) => Some(pool.snapshot(name)),
+        Edit::PutGlobal(_) | Edit::TakeGlobal(..) => Some(pool.global()),
+        _ => None,
+    };
+    let written: HashSet<Key> = done.iter().filter_map(key_of).collect();
+    let mut to_write = left.iter().filter_map(key_of).filter(|key| !written.contains(key));
+    to_write.any(|key| planned.versions.get(&key) != now.versions.get(&key))
 }
 
 fn is_too_much(error: &coord_api::Error) -> bool {
@@ -52,6 +80,18 @@ mod tests {
     use coord_api::Revision;
     use coord_api::mem::Mem;
     use uuid::Uuid;
+
+    #[tokio::test]
+    async fn a_later_part_overwrites_no_change_of_another_node() {
+        let (pool, patience) = (Pool(Uuid::from_u128(1)), Duration::from_secs(20));
+        let store = Store::open(Mem::new().connect("a"), pool, View::alone(sample::ME));
+        let edit = |n: usize| Edit::PutVolume(Box::new(sample::volume(&format!("v{n}"), &[])));
+        let edits: Vec<Edit> = (0..=EDITS_AT_ONCE).map(edit).collect();
+        let planned = store.followed_to(Revision(0), patience).await.unwrap();
+        store.commit(&planned, &edits[EDITS_AT_ONCE..]).await.unwrap();
+        let late = store.commit_in_parts(planned, &edits, patience).await;
+        assert!(matches!(late, Err(CommitError::Conflict)), "{late:?}");
+    }
 
     #[tokio::test]
     async fn what_is_too_large_for_one_change_goes_in_several() {
