@@ -24,7 +24,9 @@ pub async fn trim(store: &Store, leadership: &Leadership) -> coord_api::Result<(
     loop {
         let revision = store.view().revision;
         if seen.replace(revision) != Some(revision) {
-            let found = entries(store.coordinator(), store.pool()).await?;
+            let mut found = entries(store.coordinator(), store.pool()).await?;
+            // Their names go by the nodes' clocks, and `undo` relies on the latest ones.
+            found.sort_by_key(|entry| entry.created);
             for some in oldest(&found).chunks(DELETES_MAX) {
                 let txn = some.iter().fold(Txn::new(), |txn, entry| txn.delete(&entry.key));
                 if store.coordinator().txn(leadership.guard(txn)).await?.committed().is_none() {
