@@ -298,6 +298,7 @@ async fn supervise(
         number = signals.serve(lifecycle) => number,
     };
     tracing::warn!("received signum ({number}), shutting down");
+    exit_in_any_case(number);
     lifecycle.stop.cancel();
     match tokio::time::timeout(STOP_TIMEOUT, &mut daemon).await {
         Ok(Ok(Ok(()))) => {}
@@ -308,6 +309,17 @@ async fn supervise(
         }
     }
     number
+}
+
+/// The runtime's timers do not fire while its threads are stuck, and a daemon that stayed would keep the next one from its port.
+fn exit_in_any_case(status: u8) {
+    let exit = move || {
+        std::thread::sleep(2 * STOP_TIMEOUT);
+        std::process::exit(status.into());
+    };
+    if let Err(error) = std::thread::Builder::new().name("glusterd-exit".into()).spawn(exit) {
+        tracing::warn!(%error, "the time that stopping takes is not bounded");
+    }
 }
 
 fn give_up(lifecycle: &Lifecycle, text: &str) -> u8 {
