@@ -60,7 +60,8 @@ const OUTDATED: &str = "Volumes go on as this node's files say, and nothing can 
                         url' to the service that is in use, or go on with this one: 'glusterd \
                         coordinator keep'.";
 
-pub(super) const MISSED_BY_RESTORE: &str = "The pool was restored from a backup, or copied from another service, without changes that this node knows.";
+pub(super) const MISSED_BY_RESTORE: &str = "The pool was restored from a backup on a node that had missed changes which this node knows, or was copied from \
+     another service before them.";
 pub(super) const MISSED_BY_FORCE: &str =
     "The pool was forced to go on by a node that had missed changes which this node knows.";
 const AFTER_MISSED: &str = "Volumes go on as this node's files say, and nothing can be changed here until an administrator has \

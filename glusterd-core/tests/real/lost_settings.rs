@@ -171,7 +171,7 @@ fn a_pool_that_went_on_after_it_was_copied_is_asked_about() {
     field.each(&NODES, |node| field.start(node));
     field.until("it is deleted", SETTLE, |field| field.gluster(1, "volume delete old").exit == 0);
     exchange(&field, &NODES, &url);
-    holds(&field, 1, &["copied from another service, without changes"]);
+    holds(&field, 1, &["copied from another service before them"]);
     assert_eq!(field.must(1, "volume list"), "a\n");
 }
 
