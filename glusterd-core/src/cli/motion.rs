@@ -140,15 +140,22 @@ pub async fn refuse_former_task(cx: &PlanContext<'_>, volume: &Volume) -> Result
             Ok(pid) => pid.is_some(),
             Err(error) => !error.is_gone() && !error.is_of_older_build(),
         };
-        nodes = found.iter().filter(|(_, runs)| may_run(runs)).map(|(node, _)| *node).collect();
-        let Some(node) = nodes.first() else { break };
+        let found: Vec<_> = found.into_iter().filter(|(_, runs)| may_run(runs)).collect();
+        let Some((node, runs)) = found.first() else { break };
         if begun.elapsed() >= TASK_END_TIME {
-            // The second sentence is not stock's.
-            return Err(Refusal::staged(format!(
-                "Rebalance is in progress. Please retry after completion. Its process on {} has yet to finish the files that it moves.",
-                shown_host(cx.view, *node)
-            )));
+            let host = shown_host(cx.view, *node);
+            return Err(Refusal::staged(match runs {
+                // The third sentence is not stock's.
+                Ok(pid) => format!(
+                    "Rebalance is in progress. Please retry after completion. Process {} on {host} has yet to finish the files that it moves.",
+                    pid.as_deref().unwrap_or_default()
+                ),
+                Err(error) => {
+                    format!("{host} does not say whether it still moves files ({})", error.text())
+                }
+            }));
         }
+        nodes = found.iter().map(|(node, _)| *node).collect();
         tokio::time::sleep(PAUSE).await;
     }
     Ok(())
