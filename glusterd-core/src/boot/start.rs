@@ -297,8 +297,8 @@ async fn supervise(
         },
         number = signals.serve(lifecycle) => number,
     };
-    tracing::warn!("received signum ({number}), shutting down");
     exit_in_any_case(number);
+    tracing::warn!("received signum ({number}), shutting down");
     lifecycle.stop.cancel();
     match tokio::time::timeout(STOP_TIMEOUT, &mut daemon).await {
         Ok(Ok(Ok(()))) => {}
