@@ -5,6 +5,7 @@
 //! serves it: a mount of a folder reaches a new brick only after the rebalance, and behind NAT one machine may count as two. Stock's daemon never looks.
 
 use super::common::holders;
+use super::last_copy::set_of;
 use crate::health::MountsByBrick;
 use crate::model::{Brick, NodeId, Refusal, Volume};
 use crate::ops::{ContactHost, FindMounts, FindServed, FindStranded, NodeError, PlanContext};
@@ -96,11 +97,10 @@ pub async fn await_stranded_mounts(cx: &PlanContext<'_>, volume: &Volume) {
 /// Waits up to 10 seconds until the mounts of the bricks at `positions` are at the running bricks of their sets too. A mount that has yet
 /// to reach the brick of the last change would lose its quorum with these.
 pub async fn await_mounts_at_sets(cx: &PlanContext<'_>, volume: &Volume, positions: &[usize]) {
-    let leaf = volume.layout.leaf();
-    if !volume.is_started() || leaf == 1 {
+    if !volume.is_started() || volume.layout.leaf() == 1 {
         return;
     }
-    let set = |at: usize| volume.bricks.iter().skip(at / leaf * leaf).take(leaf);
+    let set = |at: usize| set_of(volume, at).map(|(_, brick)| brick);
     let mut nodes = holders(cx.view, volume);
     nodes.retain(|node| positions.iter().flat_map(|at| set(*at)).any(|it| it.node == *node));
     let begun = Instant::now();

@@ -117,15 +117,21 @@ fn settings_that_all_nodes_lose_begin_no_second_pool() {
     is_one_pool(&field, &ran);
 }
 
-/// Two nodes do not hear that the pool has moved, and are a quorum of the built-in store.
-#[test]
-fn nodes_that_miss_a_move_change_nothing_though_they_have_a_quorum() {
+/// Three masters of the built-in store with the volume `a`, and the url of an etcd that knows nothing of them.
+fn local_pool_beside_etcd() -> (Field, String) {
     let field = Field::new(Plan::of(Backend::Etcd, 3));
     let url = named(&field);
     choose(&field, &NODES, LOCAL);
     field.each(&NODES, |node| field.start(node));
     probe(&field, 1);
     field.await_masters();
+    (field, url)
+}
+
+/// Two nodes do not hear that the pool has moved, and are a quorum of the built-in store.
+#[test]
+fn nodes_that_miss_a_move_change_nothing_though_they_have_a_quorum() {
+    let (field, url) = local_pool_beside_etcd();
     let ran = bricks(&field);
     let copy = format!("glusterd coordinator copy {LOCAL} {url}");
     field.node(1).end("TERM");
@@ -158,12 +164,7 @@ fn nodes_that_miss_a_move_change_nothing_though_they_have_a_quorum() {
 /// The nodes start with the built-in store once more, as at a boot, and a volume is deleted there.
 #[test]
 fn a_pool_that_went_on_after_it_was_copied_is_asked_about() {
-    let field = Field::new(Plan::of(Backend::Etcd, 3));
-    let url = named(&field);
-    choose(&field, &NODES, LOCAL);
-    field.each(&NODES, |node| field.start(node));
-    probe(&field, 1);
-    field.await_masters();
+    let (field, url) = local_pool_beside_etcd();
     field.must(1, "volume create old node1:/srv/b/old force");
     field.each(&NODES, |node| field.node(node).end("TERM"));
     let copied = field.node(1).sh(&format!("glusterd coordinator copy {LOCAL} {url}"));
