@@ -1,7 +1,7 @@
 //! One command across the pool: ask the nodes concerned, commit one change, let them converge.
 //!
-//! A command decides, the engine acts. What it has done to bricks before a commit that is not made is undone; after
-//! the commit nodes converge however often they crash.
+//! A command decides, the engine acts. If its commit is not made, bricks that it has stopped start again and marks that it has
+//! set without `force` go. After the commit nodes converge however often they crash.
 
 mod after_commit;
 mod behind;
