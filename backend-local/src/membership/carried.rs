@@ -1,7 +1,9 @@
 //! Records that a node carries from one store into another.
 
 use crate::membership::store::LocalStore;
-use coord_api::{CarriedRecords, Error, ErrorKind, ReadOpts, Result, SpaceKind, Txn, if_declared};
+use coord_api::{
+    CarriedRecords, CoordinatorExt, Error, ErrorKind, ReadOpts, Result, SpaceKind, Txn, if_declared,
+};
 use std::collections::BTreeSet;
 
 fn changed_meanwhile() -> Error {
@@ -26,6 +28,26 @@ pub async fn check_complete(carried: &CarriedRecords, store: &LocalStore) -> Res
         }
     }
     c.close().await
+}
+
+/// [`check_complete`] and the condition of [`leave_with`], for a node whose sessions still run: a request that is refused here ends none
+/// of them. What it finds may change until they have ended.
+///
+/// # Errors
+/// As [`check_complete`].
+pub async fn check_beforehand(carried: &CarriedRecords, store: &LocalStore) -> Result<()> {
+    check_complete(carried, store).await?;
+    let has_others = store.has_others().await?;
+    let Some((key, version)) = carried.unchanged.as_ref().filter(|_| has_others) else {
+        return Ok(());
+    };
+    let c = store.handle();
+    let (entry, _) = c.get(key, ReadOpts::default()).await?;
+    c.close().await?;
+    match entry.is_some_and(|entry| entry.version == *version) {
+        true => Ok(()),
+        false => Err(changed_meanwhile()),
+    }
 }
 
 /// Removes the records from the store, where they would look as if the node were still there, and then does `leave`.

@@ -145,6 +145,12 @@ impl LocalStore {
         Ok(!keyring::keys_of(&*self.handle(), name).await?.is_empty())
     }
 
+    /// Whether there are other nodes in the store.
+    pub(super) async fn has_others(&self) -> Result<bool> {
+        let is_other = |member: &StoreMember| member.name != self.config.name;
+        Ok(self.is_listening() && self.members().await?.iter().any(is_other))
+    }
+
     /// All nodes of the pool, by name. A node that listens nowhere is not among them.
     ///
     /// # Errors

@@ -96,6 +96,11 @@ impl LocalStore {
         }
     }
 
+    /// Whether other nodes can connect to this one.
+    pub(super) fn is_listening(&self) -> bool {
+        !matches!(&self.route, StoreRoute::Member { node, .. } if node.address().is_none())
+    }
+
     /// How this node connects to others; `None` while it is alone.
     pub(super) fn dial(&self) -> Option<&DialConfig> {
         match &self.route {

@@ -93,6 +93,8 @@ fn an_invitation_that_was_held_up_takes_no_member_away() {
     });
     assert_ne!(late.exit, 0, "{late:?}");
     field.must(1, "volume create v node2:/srv/b/v force");
+    let log = field.node(1).read("/var/log/glusterfs/glusterd.log");
+    assert!(!log.contains("has disconnected"), "{}", field.logs());
     assert!(field.must(2, "volume list").contains('v'));
     assert_eq!([1, 2, 3].map(|node| field.connected(node)), [1, 1, 0]);
 }

@@ -135,7 +135,7 @@ impl StoreMembership {
         finish(async move {
             let mut current = this.0.store.lock().await;
             let store = current.as_ref().ok_or_else(not_open)?;
-            if !is_listening(store) {
+            if !store.is_listening() {
                 this.begin_to_listen(&mut current, &host).await?;
             }
             let store = current.as_ref().ok_or_else(not_open)?;
@@ -169,11 +169,12 @@ impl StoreMembership {
             check_admitted(&this.pool_config()?, &invitation).await?;
             let mut current = this.0.store.lock().await;
             let store = current.clone().ok_or_else(not_open)?;
+            carried::check_beforehand(&carried, &store).await?;
             // From here on nobody can write to the present store, so that what is checked stays true.
             this.0.coordinator.detach().await;
             let left = async {
                 carried::check_complete(&carried, &store).await?;
-                if !has_others(&store).await? {
+                if !store.has_others().await? {
                     return Ok(());
                 }
                 let leave = store.clone().leave_with_key();
@@ -212,9 +213,10 @@ impl StoreMembership {
         finish(async move {
             let mut current = this.0.store.lock().await;
             let store = current.clone().ok_or_else(not_open)?;
-            if !has_others(&store).await? {
+            if !store.has_others().await? {
                 return Ok(false);
             }
+            carried::check_beforehand(&carried, &store).await?;
             this.0.coordinator.detach().await;
             let left = async {
                 carried::check_complete(&carried, &store).await?;
@@ -306,7 +308,7 @@ impl StoreMembership {
     /// The store cannot be read; `Unavailable` while it is not open.
     pub async fn admitted(&self) -> Result<BTreeMap<String, u64>> {
         let store = self.store().await?;
-        match is_listening(&store) {
+        match store.is_listening() {
             true => store.admitted().await,
             // Nobody can connect; and as the only master it may still go by a name that it had before.
             false => Ok(BTreeMap::from([(store.config.name.clone(), 0)])),
@@ -386,15 +388,4 @@ impl StoreMembership {
 
 fn not_open() -> Error {
     Error::none(ErrorKind::Unavailable).because("the pool does not answer")
-}
-
-/// Whether other nodes can connect to this one.
-fn is_listening(store: &LocalStore) -> bool {
-    !matches!(&store.route, StoreRoute::Member { node, .. } if node.address().is_none())
-}
-
-/// Whether there are other nodes in the store.
-async fn has_others(store: &LocalStore) -> Result<bool> {
-    let is_other = |member: &StoreMember| member.name != store.config.name;
-    Ok(is_listening(store) && store.members().await?.iter().any(is_other))
 }
