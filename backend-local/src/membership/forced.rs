@@ -120,6 +120,18 @@ pub async fn is_known_to_others(config: &LocalConfig) -> Result<bool> {
     Ok(read_pool(config)?.is_some())
 }
 
+/// Whether this node is the only master of a store that other nodes know, as after [`force_new_quorum`]. Asks no other node.
+///
+/// # Errors
+/// `Unavailable` while a process has the directory; `Corrupt`.
+pub async fn is_sole_master(config: &LocalConfig) -> Result<bool> {
+    match read_stopped(config).await {
+        Ok((_lock, stopped)) => Ok(stopped.is_sole()),
+        Err(error) if matches!(error.kind, ErrorKind::Unsupported(_)) => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
 /// Reads a directory that nobody has open, and locks it.
 ///
 /// # Errors

@@ -19,7 +19,9 @@ mod store;
 mod store_membership;
 
 pub use config::{KnownMasters, LocalConfig};
-pub use forced::{ForcedStore, force_new_quorum, is_known_to_others, preview_new_quorum};
+pub use forced::{
+    ForcedStore, force_new_quorum, is_known_to_others, is_sole_master, preview_new_quorum,
+};
 pub use members::StoreMember;
 pub use offline::offline;
 pub use open::LocalBackend;

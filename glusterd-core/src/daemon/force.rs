@@ -30,6 +30,60 @@ const UNFINISHED: &str = "coordination/forcing";
 const REPEAT: &str = "a quorum was forced, and that is not noted in the store yet: changes that other nodes have made meanwhile could \
                       be dropped without a question. Give this command again with --yes before you start glusterd";
 
+/// What that file has if the quorum was forced for a restore; otherwise it is empty.
+const FOR_RESTORE: &[u8] = b"restore\n";
+
+fn unfinished_file(settings: &Settings) -> String {
+    settings.workdir.join(UNFINISHED).display().to_string()
+}
+
+/// For a restore that is about to force a quorum, and again with `is_done` when all is written.
+///
+/// # Errors
+/// The file cannot be written or removed.
+pub async fn note_restore(settings: &Settings, is_done: bool) -> anyhow::Result<()> {
+    let (host, unfinished) = (machine(settings), unfinished_file(settings));
+    let noted = match is_done {
+        true => host.unlink(&unfinished).await,
+        false => host.write_synced(&unfinished, FOR_RESTORE).await,
+    };
+    noted.context(unfinished)
+}
+
+/// What to say if that file tells of a restore.
+async fn cut_off_restore(settings: &Settings) -> Option<String> {
+    let unfinished = unfinished_file(settings);
+    let content = machine(settings).read(&unfinished, FOR_RESTORE.len() as u64).await.ok()?;
+    (content == FOR_RESTORE).then(|| {
+        format!(
+            "'glusterd coordinator restore' was cut off on this node, and the store may have a part of the backup. Stop glusterd and \
+             restore again; or, to go on with what the store has, remove {unfinished}"
+        )
+    })
+}
+
+/// Why the daemon must not open the built-in store, to which other nodes would come over. `None`: it may.
+pub async fn unfinished_forcing(settings: &Settings) -> Option<String> {
+    let unfinished = unfinished_file(settings);
+    if settings.coordinator.url.as_str() != "local:" || !Path::new(&unfinished).exists() {
+        return None;
+    }
+    // A store that cannot be read is not opened either, and says why.
+    if backend_local::is_sole_master(&stopped_store(settings)).await.ok()? {
+        return Some(cut_off_restore(settings).await.unwrap_or_else(|| {
+            format!(
+                "'{COMMAND}' was cut off on this node, and changes that other nodes have made could be dropped without a question. \
+                 Stop glusterd and give that command again"
+            )
+        }));
+    }
+    // The command has ended before it has changed the store.
+    if let Err(error) = machine(settings).unlink(&unfinished).await {
+        tracing::warn!(%error, "{unfinished} stays");
+    }
+    None
+}
+
 /// Does it if `yes`, else says what would come of it. Returns what to print.
 ///
 /// # Errors
@@ -46,11 +100,16 @@ pub async fn force_new_quorum(
     );
     let config = stopped_store(settings);
     let place = config.dir.display().to_string();
-    let unfinished = settings.workdir.join(UNFINISHED).display().to_string();
+    let unfinished = unfinished_file(settings);
     let host = machine(settings);
     let was_cut_off = Path::new(&unfinished).exists();
     let refused = async {
         let found = preview_new_quorum(&config).await.context(place.clone())?;
+        if found.is_sole
+            && let Some(why) = cut_off_restore(settings).await
+        {
+            bail!(why);
+        }
         if !found.is_sole {
             nobody_has_gone_on(settings).await?;
             is_no_former_store(settings, &found.elsewhere, &place).await?;

@@ -122,14 +122,18 @@ pub async fn run(settings: Settings, lifecycle: Lifecycle, open: Open) -> anyhow
     let port = SharedPort::default();
     let sockets = Sockets::open(&settings, tls.clone(), &port, &lifecycle).await?;
     last_addresses::keep_across_restarts(&settings, host.clone()).await;
-    let opened = match &settings.mistake {
+    let mistake = match &settings.mistake {
+        None => force::unfinished_forcing(&settings).await,
+        mistake => mistake.clone(),
+    };
+    let opened = match &mistake {
         Some(mistake) => Err(Error::none(ErrorKind::Misconfigured).because(mistake)),
         None => open(settings.clone(), identity, tls.clone(), port).await,
     };
     let Opened { coordinator, own_store } = match opened {
         // It has volumes to serve.
         Err(error) if had_node => {
-            let why = settings.mistake.clone().unwrap_or_else(|| error.to_string());
+            let why = mistake.unwrap_or_else(|| error.to_string());
             tracing::error!("no change can be made from this node: {why}");
             let coordinator = backends::misconfigured(&settings.coordinator.url, why).await?;
             Opened { coordinator, own_store: None }

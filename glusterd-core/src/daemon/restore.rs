@@ -4,10 +4,11 @@ use super::address::stopped_store;
 use super::answer::CommandAnswer;
 use super::backup::{
     count_as_newer, count_pool_options_as_newer, drop_restored_snapshots, keep_forced_quorums,
-    keep_names, keep_others, keep_snapshots, stop_removals, told_removal, volume_names,
+    keep_names, keep_others, keep_snapshots, stop_removals, stop_replication, told_removal,
+    volume_names,
 };
 use super::dump_file::load;
-use super::force::nobody_has_gone_on;
+use super::force::{nobody_has_gone_on, note_restore};
 use super::lineage::noted_change;
 use super::machine::machine;
 use super::relocate::{LOCAL, Relocation};
@@ -79,6 +80,9 @@ impl Relocation {
         service.close().await;
         if let Some(node) = node {
             self.note_pool(node, records.pool).await?;
+        }
+        if is_known && replace {
+            note_restore(&self.settings, true).await?;
         }
         let count = records.values.len();
         let next = match is_known && nodes.len() > 1 {
@@ -191,6 +195,9 @@ impl Relocation {
         }
         let is_known = backend_local::is_known_to_others(&config).await.map_err(told)?;
         if is_known && replace {
+            if !backend_local::preview_new_quorum(&config).await.map_err(told)?.is_sole {
+                note_restore(&self.settings, false).await?;
+            }
             backend_local::force_new_quorum(&config).await.map_err(told)?;
         }
         Ok(is_known)

@@ -183,7 +183,15 @@ fn a_forced_quorum_that_was_cut_off_is_finished_by_repeating_it() {
     let (node, force) = (field.node(1), "glusterd coordinator force-new-quorum --yes");
     field.must(1, "volume create a node1:/srv/b/a force");
     field.each(&[1, 2], |node| field.node(node).end("TERM"));
-    assert_eq!(node.sh("touch /var/lib/glusterd/coordination/forcing").exit, 0);
+    let forcing = "/var/lib/glusterd/coordination/forcing";
+    field.each(&[1, 2], |node| field.node(node).sh(&format!("touch {forcing}")));
+    field.each(&[1, 2], |node| field.start(node));
+    holds(&field, 1, &["was cut off on this node"]);
+    assert!(!field.node(2).path(forcing).exists(), "a follower's store was not forced");
+    field.each(&[1, 2], |node| field.node(node).end("TERM"));
+    node.sh(&format!("echo restore > {forcing}"));
+    assert!(node.sh(force).err.contains("restore again"));
+    node.sh(&format!(": > {forcing}"));
     let finished = node.sh(force);
     assert!(finished.out.contains("only master of the store now"), "{finished:?}");
     assert!(node.sh("glusterd coordinator dump local:").out.contains("forced_at"));
