@@ -328,6 +328,10 @@ impl Host for FakeHost {
         self.fs.lstat(path).map(|_| path.to_owned())
     }
 
+    async fn is_same_folder(&self, one: &str, other: &str) -> io::Result<bool> {
+        Ok(one == other)
+    }
+
     async fn lstat_dir(&self, path: &str) -> io::Result<()> {
         match self.fs.lstat(path)?.is_dir {
             true => Ok(()),

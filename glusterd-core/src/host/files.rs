@@ -19,6 +19,18 @@ pub(super) fn identity(path: &str) -> io::Result<String> {
     })
 }
 
+pub(super) async fn lstat_dir(path: &str) -> io::Result<()> {
+    match tokio::fs::symlink_metadata(path).await?.is_dir() {
+        true => Ok(()),
+        false => Err(io::Error::from_raw_os_error(nix::libc::ENOTDIR)),
+    }
+}
+
+pub(super) async fn is_same_folder(one: &str, other: &str) -> io::Result<bool> {
+    let (one, other) = (tokio::fs::metadata(one).await?, tokio::fs::metadata(other).await?);
+    Ok((one.dev(), one.ino()) == (other.dev(), other.ino()))
+}
+
 /// Follows no link at the end of the path.
 pub(super) fn xattr(path: &str, name: &str) -> io::Result<Vec<u8>> {
     let mut value = vec![0; XATTR_BYTES_MAX];

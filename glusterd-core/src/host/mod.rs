@@ -281,6 +281,9 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// Whether the path itself, no link, is a directory; the error says why not.
     async fn lstat_dir(&self, path: &str) -> io::Result<()>;
 
+    /// Whether both paths lead to the same folder now, by whichever links and mounts.
+    async fn is_same_folder(&self, one: &str, other: &str) -> io::Result<bool>;
+
     /// A line that a folder keeps wherever it is moved or mounted, and that a copy of its files does not get.
     async fn folder_identity(&self, path: &str) -> io::Result<String>;
 

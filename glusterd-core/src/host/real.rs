@@ -325,10 +325,11 @@ impl Host for RealHost {
     }
 
     async fn lstat_dir(&self, path: &str) -> io::Result<()> {
-        match tokio::fs::symlink_metadata(path).await?.is_dir() {
-            true => Ok(()),
-            false => Err(io::Error::from_raw_os_error(nix::libc::ENOTDIR)),
-        }
+        files::lstat_dir(path).await
+    }
+
+    async fn is_same_folder(&self, one: &str, other: &str) -> io::Result<bool> {
+        files::is_same_folder(one, other).await
     }
 
     async fn overwrite(&self, path: &str, bytes: &[u8], mode: u32) -> io::Result<()> {

@@ -26,6 +26,7 @@ mod marks;
 mod message;
 mod new_bricks;
 mod node;
+mod node_aliases;
 mod node_former_bricks;
 mod node_ganesha;
 mod node_heal;

@@ -175,6 +175,7 @@ impl LocalNode {
         {
             return Ok(CheckedBricks::Overlap(places));
         }
+        self.refuse_aliases(asked).await?;
         let (mut checked, mut in_doubt) = (Vec::with_capacity(asked.bricks.len()), BTreeMap::new());
         for (host, path) in &asked.bricks {
             if !in_doubt.contains_key(host) {

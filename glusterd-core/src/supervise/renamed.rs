@@ -14,10 +14,20 @@ impl Supervisor {
     /// The process that this pid file names, if it is the brick's.
     pub(super) async fn process_of_brick(&self, pid_file: &str, brick: &Brick) -> Option<Process> {
         let process = self.host.process_of(pid_file).await?;
-        // Below a symbolic link the process shows where the brick really lies.
-        let open = self.host.holds_open(process.pid, &brick.path).await
-            || self.host.holds_open(process.pid, brick.place()).await;
+        let open = process.has("--brick-mux") && self.has_open(&process, brick).await;
         is_adoptable(&process, pid_file, &brick.path, open).then_some(process)
+    }
+
+    /// Below a symbolic link the process shows where the brick really lies, which the files of stock's daemon do not say.
+    async fn has_open(&self, process: &Process, brick: &Brick) -> bool {
+        let holds = async |path: &str| self.host.holds_open(process.pid, path).await;
+        if holds(&brick.path).await || holds(brick.place()).await {
+            return true;
+        }
+        match self.host.real_path(&brick.path).await {
+            Ok(place) => holds(&place).await,
+            Err(_) => false,
+        }
     }
 
     /// A daemon may have ended between the change of the name and that of the file.

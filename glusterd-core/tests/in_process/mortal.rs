@@ -276,6 +276,7 @@ through! {
     set_xattr(&self, path: &str, name: &str, value: &[u8]) -> io::Result<()>;
     remove_xattr(&self, path: &str, name: &str) -> io::Result<()>;
     lstat_dir(&self, path: &str) -> io::Result<()>;
+    is_same_folder(&self, one: &str, other: &str) -> io::Result<bool>;
     folder_identity(&self, path: &str) -> io::Result<String>;
 }
 

@@ -7,18 +7,18 @@ use super::writer::Writer;
 const VOUCH: &str = "touch /srv/b/v/.glusterfs-files-are-current";
 
 #[track_caller]
-fn must(machine: &Sandbox, script: &str) {
+pub fn must(machine: &Sandbox, script: &str) {
     let done = machine.sh(script);
     assert_eq!(done.exit, 0, "{script}: {done:?}");
 }
 
 #[track_caller]
-fn refused(field: &Field, line: &str, words: &str) {
+pub fn refused(field: &Field, line: &str, words: &str) {
     let done = field.gluster(1, line);
     assert!(done.exit != 0 && done.err.contains(words), "{line}: {done:?}");
 }
 
-fn with_mounted(create: &str) -> Field {
+pub fn with_mounted(create: &str) -> Field {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);
     field.must(1, create);
     field.must(1, "volume start v");
@@ -26,7 +26,7 @@ fn with_mounted(create: &str) -> Field {
     field
 }
 
-fn delete(field: &Field) {
+pub fn delete(field: &Field) {
     must(&field.client, "umount /mnt/m");
     field.must(1, "volume stop v");
     field.must(1, "volume delete v");

@@ -4,6 +4,7 @@
 //! ends with it. Needs root, Debian's GlusterFS 10.3 and /dev/fuse; a missing part fails the test.
 
 mod addresses;
+mod aliases;
 mod api;
 mod api_features;
 mod arrival;
