@@ -34,6 +34,19 @@ pub fn refuse_former_files(copies: &[PlacedBrick]) -> Result<(), Refusal> {
     )))
 }
 
+/// The same for a brick that takes another one's place in a dispersed set. Clients pass old fragments over, but nothing lists them for
+/// healing, so that the set only seems to have its redundancy.
+pub fn refuse_former_fragments(brick: &PlacedBrick) -> Result<(), Refusal> {
+    let PlacedBrick { spec, checked, .. } = brick;
+    let Some(file) = &checked.former_file else { return Ok(()) };
+    Err(Refusal::staged(format!(
+        "{spec} holds files from its time as a brick ({file:?} is one). They would not be healed, and files would be lost with the \
+         next brick. Take an empty folder. Only if it is the very disk of the brick that it replaces, or nothing was written since it \
+         left: create the file {}/{FILES_ARE_CURRENT} there and repeat the command.",
+        spec.path
+    )))
+}
+
 /// Refuses to reset a copy onto an earlier state of its own files, with force too. Healing passes over the files that it has,
 /// and the finding `brick-set-back` would end.
 pub fn refuse_set_back(copy: &PlacedBrick) -> Result<(), Refusal> {
@@ -133,7 +146,8 @@ pub fn refuse_reordered_fragments(layout: &Layout, sets: &[PlacedBrick]) -> Resu
 }
 
 /// Refuses a brick for position `at` of a dispersed volume if it has the fragments of another place, with force too: clients would
-/// put them together wrongly, without an error. A brick without a note does not say, so an administrator has to.
+/// put them together wrongly, without an error. A brick without a note does not say, so an administrator has to. Refuses fragments for
+/// the other types of volumes too, and whole files for a dispersed one.
 pub fn refuse_other_fragments(
     layout: &Layout,
     at: usize,
@@ -142,6 +156,16 @@ pub fn refuse_other_fragments(
     let PlacedBrick { spec, checked, .. } = brick;
     // Only the first files were looked at, so a brick with names alone may have fragments too.
     let has_files = matches!(checked.contents, FormerContents::Names | FormerContents::Data);
+    if has_files && checked.has_fragments == Some(layout.kind != Kind::Disperse) {
+        let (has, needs) = match layout.kind {
+            Kind::Disperse => ("whole files", "fragments"),
+            _ => ("fragments of a dispersed volume's files", "whole files"),
+        };
+        return Err(Refusal::staged(format!(
+            "{spec} holds {has} from its time as a brick, and this volume's clients would take them for {needs}. Take an empty \
+             folder. To get at the files, create a volume of the former type on the former bricks."
+        )));
+    }
     if layout.kind != Kind::Disperse || !has_files {
         return Ok(());
     }

@@ -5,9 +5,9 @@
 
 use super::common::PoolStatus;
 use crate::host::FragmentVersions;
-use crate::model::{Brick, Kind, Layout, NodeId, Refusal, Volume};
+use crate::model::{Brick, Kind, Layout, NodeId, Refusal, Volume, daemon_port};
 use crate::ops::{
-    FindMounts, FindUnhealed, GetFragmentVersions, GetStatus, PlanContext, Responses,
+    ContactPort, FindMounts, FindUnhealed, GetFragmentVersions, GetStatus, PlanContext, Responses,
 };
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,9 +17,11 @@ use uuid::Uuid;
 const LOOKS: usize = 3;
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// A brick with data that leaves, and those with data of its set that stay.
+/// A copy that leaves, and those with data of its set that stay.
 struct Handover<'a> {
     leaving: &'a Brick,
+    /// It has no data, and may be the last that knows which copies are behind.
+    is_arbiter: bool,
     staying: Vec<&'a Brick>,
 }
 
@@ -76,9 +78,10 @@ pub async fn refuse_last_copies(
     status: &PoolStatus,
     positions: &[usize],
 ) -> Result<(), Refusal> {
-    for Handover { leaving, staying } in &handovers(volume, positions) {
+    for Handover { leaving, is_arbiter, staying } in &handovers(volume, positions) {
         let Some(runs) = status.is_online(leaving) else { continue };
-        if runs && staying.iter().all(|brick| status.is_online(brick) != Some(true)) {
+        let is_alone = staying.iter().all(|brick| status.is_online(brick) != Some(true));
+        if runs && is_alone && !is_arbiter {
             let why = format!(
                 "is the only copy that is known to run. These are down, or their glusterd is: {}",
                 specs(staying)
@@ -86,7 +89,7 @@ pub async fn refuse_last_copies(
             return Err(refusal(volume, leaving, &why));
         }
         // A copy that is down serves nobody, and may never return.
-        let serves = |brick: &&&Brick| !runs || status.is_online(brick) == Some(true);
+        let serves = |brick: &&&Brick| !runs || is_alone || status.is_online(brick) == Some(true);
         let serving: Vec<&Brick> = staying.iter().filter(serves).copied().collect();
         let ids = serving.iter().map(|brick| brick.id.clone()).collect();
         let asked = FindUnhealed { path: leaving.path.clone(), ids };
@@ -112,7 +115,7 @@ pub async fn refuse_last_copies(
     Ok(())
 }
 
-/// For the copy at position `at`, which an empty one is to replace.
+/// For the brick at position `at`, which an empty one is to replace.
 ///
 /// # Errors
 /// It has mounts, and they could not write until the new one is healed.
@@ -123,9 +126,14 @@ pub async fn refuse_lost_quorum(
     at: usize,
 ) -> Result<(), Refusal> {
     let (leaf, leaving) = (volume.layout.leaf(), &volume.bricks[at]);
-    if volume.layout.kind != Kind::Replicate || volume.layout.thin_arbiter > 0 {
-        return Ok(());
-    }
+    let way_around = match volume.layout.kind {
+        Kind::Distribute => return Ok(()),
+        Kind::Replicate if volume.layout.thin_arbiter > 0 => {
+            return refuse_without_thin_arbiter(cx, volume, status, leaving).await;
+        }
+        Kind::Replicate => format!("set {} cluster.quorum-type none", volume.name),
+        Kind::Disperse => format!("reset {} disperse.quorum-count", volume.name),
+    };
     let set = set_of(volume, at).map(|(_, brick)| brick);
     // A brick runs on without its daemon, but the mounts' next graph does not find its port.
     let mut up: Vec<bool> = set.map(|brick| status.is_online(brick) == Some(true)).collect();
@@ -141,8 +149,30 @@ pub async fn refuse_lost_quorum(
     }
     Err(Refusal::staged(format!(
         "Without brick {brick} its set has no quorum, and mounts would fail until the new brick is healed. Start the other nodes, their glusterd and their bricks \
-         (gluster volume start {name} force), or do without a quorum until then: gluster volume set {name} cluster.quorum-type none. \
+         (gluster volume start {name} force), or do without a quorum until then: gluster volume {way_around}. \
          To go on all the same, stop it first: gluster volume reset-brick {name} {brick} start"
+    )))
+}
+
+/// One of two copies serves only beside the thin arbiter.
+async fn refuse_without_thin_arbiter(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    status: &PoolStatus,
+    leaving: &Brick,
+) -> Result<(), Refusal> {
+    let runs = status.is_online(leaving) == Some(true);
+    let Some((host, port)) = volume.thin_arbiter_address(daemon_port()).filter(|_| runs) else {
+        return Ok(());
+    };
+    let accepts = cx.ask_here(ContactPort { host: host.to_owned(), port }).await;
+    if accepts.is_ok_and(|accepts| accepts.is_some()) || !has_mounts(cx, volume, leaving).await {
+        return Ok(());
+    }
+    let (name, brick) = (&volume.name, leaving.spec());
+    Err(Refusal::staged(format!(
+        "The thin arbiter does not answer at {host}:{port}, and without brick {brick} mounts would fail until the new brick is healed. \
+         Start the thin arbiter. To go on all the same, stop the brick first: gluster volume reset-brick {name} {brick} start"
     )))
 }
 
@@ -267,9 +297,9 @@ fn handovers<'a>(volume: &'a Volume, positions: &[usize]) -> Vec<Handover<'a>> {
         let set = (first..first + layout.leaf()).filter(has_data);
         let staying = set.filter(|other| !positions.contains(other));
         let staying = staying.filter_map(|other| volume.bricks.get(other)).collect();
-        Handover { leaving: &volume.bricks[at], staying }
+        Handover { leaving: &volume.bricks[at], is_arbiter: layout.is_arbiter(at), staying }
     };
-    let all = positions.iter().copied().filter(has_data).map(handover);
+    let all = positions.iter().copied().map(handover);
     all.filter(|handover| !handover.staying.is_empty()).collect()
 }
 

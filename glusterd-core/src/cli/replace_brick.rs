@@ -9,8 +9,8 @@
 use super::bricks::{PlacedBrick, WantedBricks};
 use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, blamed, handler_volume};
 use super::former_bricks::{
-    refuse_arbiters_as_copies, refuse_former_files, refuse_left_links, refuse_other_fragments,
-    refuse_set_back,
+    refuse_arbiters_as_copies, refuse_former_files, refuse_former_fragments, refuse_left_links,
+    refuse_other_fragments, refuse_set_back,
 };
 use super::hosts::{HostTable, find_brick};
 use super::last_copy::{
@@ -184,6 +184,26 @@ impl ReplaceBrick {
         )))
     }
 
+    /// Refuses a folder whose files from a former time as a brick would stay as they are.
+    fn check_contents(&self, after: &Volume, at: usize, new: &PlacedBrick) -> Result<(), Refusal> {
+        let (kind, alone) = (after.layout.kind, std::slice::from_ref(new));
+        if kind == Kind::Replicate {
+            refuse_left_links(alone)?;
+        }
+        refuse_set_back(new)?;
+        if self.resets() {
+            return Ok(());
+        }
+        refuse_other_fragments(&after.layout, at, new)?;
+        match kind {
+            Kind::Replicate => {
+                refuse_former_files(alone).and(refuse_arbiters_as_copies(after, alone))
+            }
+            Kind::Disperse => refuse_former_fragments(new),
+            Kind::Distribute => Ok(()),
+        }
+    }
+
     fn after(&self, volume: &Volume, at: usize, placed: &PlacedBrick) -> Volume {
         let mut after = volume.clone();
         let old = &volume.bricks[at];
@@ -241,17 +261,7 @@ impl ReplaceBrick {
             return Err(Refusal::handler(text));
         }
         let after = self.after(volume, at, &placed);
-        if volume.layout.kind == Kind::Replicate {
-            refuse_left_links(std::slice::from_ref(&placed))?;
-            refuse_set_back(&placed)?;
-            if !self.resets() {
-                refuse_former_files(std::slice::from_ref(&placed))?;
-                refuse_arbiters_as_copies(&after, std::slice::from_ref(&placed))?;
-            }
-        }
-        if !self.resets() {
-            refuse_other_fragments(&volume.layout, at, &placed)?;
-        }
+        self.check_contents(&after, at, &placed)?;
         await_mounts_at_sets(cx, volume, &[at]).await;
         let status = status_of_sets(cx, volume, &[at]).await?;
         self.check_sources(volume, &status, at)?;

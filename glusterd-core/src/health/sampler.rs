@@ -296,9 +296,7 @@ impl Sampler {
     async fn thin_arbiters_away(&self, view: &View) -> Vec<(String, String)> {
         let mut served: BTreeMap<(&str, u16), Vec<&VolumeName>> = BTreeMap::new();
         for volume in view.started().filter(|it| it.local_bricks(view.me).next().is_some()) {
-            let Some(arbiter) = &volume.thin_arbiter else { continue };
-            let port = volume.options.value("client.ta-brick-port").and_then(|it| it.parse().ok());
-            let place = (arbiter.host.as_str(), port.unwrap_or_else(daemon_port));
+            let Some(place) = volume.thin_arbiter_address(daemon_port()) else { continue };
             served.entry(place).or_default().push(&volume.name);
         }
         let mut away = Vec::new();

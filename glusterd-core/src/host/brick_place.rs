@@ -2,7 +2,9 @@
 
 use super::brick_dir::{mount_dir, mount_root};
 use super::files;
-use super::former_files::{FormerContents, former_contents, former_id, may_have_data};
+use super::former_files::{
+    FormerContents, former_contents, former_id, has_fragments, may_have_data,
+};
 use super::fs::{BrickFs, RealFs};
 use super::heal_index::blamed_copies;
 use serde::{Deserialize, Serialize};
@@ -23,6 +25,9 @@ pub struct BrickPlace {
     pub former_file: Option<String>,
     #[serde(default)]
     pub contents: FormerContents,
+    /// Whether those files are fragments of a dispersed volume's. `None`: it has none that tells.
+    #[serde(default)]
+    pub has_fragments: Option<bool>,
     /// An administrator vouches for its files, and none with data was found among them.
     #[serde(default)]
     pub is_vouched_without_data: bool,
@@ -61,6 +66,7 @@ pub(super) fn place(path: &str) -> io::Result<BrickPlace> {
         warning: None,
         former_file,
         contents,
+        has_fragments: has_files.then(|| has_fragments(path)).flatten(),
         is_vouched_without_data: is_vouched && !may_have_data(path),
         former_number: former_id.as_ref().and_then(|id| id.rsplit_once("-client-")?.1.parse().ok()),
         former_id,

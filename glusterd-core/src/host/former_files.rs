@@ -84,8 +84,33 @@ fn has_links(brick: &str) -> bool {
     folders.flat_map(entries).any(|it| it.file_type().is_ok_and(|kind| kind.is_file()))
 }
 
-/// Looks at up to [`ENTRIES_MAX`] files, and follows no link. It enters each folder at once, since a root may have thousands of them.
+/// Whether the first file with data is a fragment, which has the shape of its set noted from its creation on. `None`: no file that a volume has made was found.
+pub(super) fn has_fragments(brick: &str) -> Option<bool> {
+    let file = first_with_data(brick).ok()?;
+    if !has_id(brick, &file).ok()? {
+        return None;
+    }
+    match rustix::fs::lgetxattr(&file, "trusted.ec.config", &mut [0; 8]) {
+        Ok(_) => Some(true),
+        Err(Errno::NODATA) => Some(false),
+        Err(_) => None,
+    }
+}
+
 pub(super) fn may_have_data(brick: &str) -> bool {
+    first_with_data(brick) != Err(DataSearch::NoData)
+}
+
+/// How a search for data ends that finds none.
+#[derive(PartialEq, Eq)]
+enum DataSearch {
+    NoData,
+    /// It has passed too many folders and links, and no file.
+    GivenUp,
+}
+
+/// Looks at up to [`ENTRIES_MAX`] files, and follows no link. It enters each folder at once, since a root may have thousands of them.
+fn first_with_data(brick: &str) -> Result<PathBuf, DataSearch> {
     let mut open = Vec::from_iter(std::fs::read_dir(brick));
     let (mut empty_files, mut passed) = (0, 0);
     while let Some(folder) = open.last_mut() {
@@ -97,7 +122,7 @@ pub(super) fn may_have_data(brick: &str) -> bool {
             continue;
         }
         match entry.metadata() {
-            Ok(about) if about.is_file() && about.len() > 0 => return true,
+            Ok(about) if about.is_file() && about.len() > 0 => return Ok(entry.path()),
             Ok(about) if about.is_file() => empty_files += 1,
             Ok(about) if about.is_dir() && open.len() < DEPTH_MAX => {
                 passed += 1;
@@ -106,10 +131,10 @@ pub(super) fn may_have_data(brick: &str) -> bool {
             _ => passed += 1,
         }
         if empty_files == ENTRIES_MAX || passed == PASSED_MAX {
-            return empty_files == 0;
+            return Err(if empty_files == 0 { DataSearch::GivenUp } else { DataSearch::NoData });
         }
     }
-    false
+    Err(DataSearch::NoData)
 }
 
 /// The name of a file or folder in `folder` that a volume has made, other than `but`.

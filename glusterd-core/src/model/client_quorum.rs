@@ -1,6 +1,6 @@
 //! When GlusterFS's clients write to a set of bricks. Pure.
 //!
-//! Facts: xlators/cluster/afr/src/afr.c, afr-transaction.c (v10.3).
+//! Facts: xlators/cluster/afr/src/afr.c, afr-transaction.c, xlators/cluster/ec/src/ec-common.h (v10.3).
 
 use super::{Kind, Layout, OptionList};
 
@@ -11,7 +11,9 @@ impl Layout {
         let count = options.value("cluster.quorum-count").and_then(|it| it.parse().ok());
         match (self.kind, options.value("cluster.quorum-type")) {
             (Kind::Disperse, _) => {
-                running >= self.disperse.saturating_sub(self.redundancy) as usize
+                let wanted = options.value("disperse.quorum-count").and_then(|it| it.parse().ok());
+                let least = self.disperse.saturating_sub(self.redundancy);
+                running >= wanted.unwrap_or(0).clamp(least, self.disperse) as usize
             }
             (Kind::Distribute, _) | (Kind::Replicate, Some("none")) => running > 0,
             (Kind::Replicate, _) if self.thin_arbiter > 0 => running > 0,

@@ -253,6 +253,12 @@ impl Volume {
         }
     }
 
+    /// The host and the port at which clients call the thin arbiter. `usual_port`: that of the daemons.
+    pub fn thin_arbiter_address(&self, usual_port: u16) -> Option<(&str, u16)> {
+        let port = self.options.value("client.ta-brick-port").and_then(|it| it.parse().ok());
+        Some((&self.thin_arbiter.as_ref()?.host, port.unwrap_or(usual_port)))
+    }
+
     /// What a node compares to tell whether it has acted on the last start of a brick.
     pub fn epoch_of(&self, brick: &Brick) -> u64 {
         self.start_epoch + brick.resets

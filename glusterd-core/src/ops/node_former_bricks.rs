@@ -6,7 +6,7 @@ use crate::host::{BrickPlace, FormerContents};
 use crate::model::{Brick, Kind, Refusal, SHARDING, Status, Volume};
 
 impl LocalNode {
-    /// Where `path` is a copy of the volume here: the other copies have noted what the folder that has run last has missed, unless it
+    /// Where `path` is a brick of the volume here: the others of its set have noted what the folder that has run last has missed, unless it
     /// was set back.
     pub(super) async fn compare_with_own_copy(
         &self,
@@ -15,7 +15,7 @@ impl LocalNode {
         place: &mut BrickPlace,
     ) -> Result<(), Refusal> {
         let view = self.store.view();
-        let volume = view.volume(volume).filter(|it| it.layout.kind == Kind::Replicate);
+        let volume = view.volume(volume).filter(|it| it.layout.kind != Kind::Distribute);
         let Some(volume) = volume.filter(|_| place.contents != FormerContents::Nothing) else {
             return Ok(());
         };

@@ -24,6 +24,11 @@ impl LocalNode {
         (self.host.contact(name, daemon_port()).await != Contact::Silent).then(|| name.to_owned())
     }
 
+    /// The address at which the connection was accepted.
+    pub(super) async fn if_accepted(&self, name: &str, port: u16) -> Option<String> {
+        self.host.contact(name, port).await.address().map(|address| address.to_string())
+    }
+
     pub(super) async fn machine_facts(&self) -> MachineFacts {
         let usage = timeout(DISK_TIMEOUT, self.host.brick_usage(&self.host.dirs().work, 0));
         let (usage, pool_with_session) = tokio::join!(usage, self.pool_with_session());

@@ -68,6 +68,8 @@ requests! {{
     Locate: LocateHosts { hosts: Vec<String>, } -> Vec<HostFacts>;
     /// Does a machine answer at this name, with a daemon or without? Gives the name if so.
     Contact: ContactHost { host: String, } -> Option<String>;
+    /// Does something accept a connection at this port of the host? Gives its address if so.
+    ContactPort: ContactPort { host: String, port: u16, } -> Option<String>;
     /// Which running daemon is that, and is it free to join?
     FindPeer: FindPeer { host: String, } -> PeerCandidate;
     /// To which member does that name lead from there? By its uuid.

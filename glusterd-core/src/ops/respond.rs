@@ -60,6 +60,7 @@ impl LocalNode {
             NodeRequest::Quota(r) => response(r, self.change_quota(&r.volume, &r.ask).await),
             NodeRequest::ChangeIdentity(r) => response(r, self.change_identity(r.node).await),
             // Nodes that are probed or detached.
+            NodeRequest::ContactPort(r) => response(r, Ok(self.if_accepted(&r.host, r.port).await)),
             NodeRequest::Contact(r) => response(r, Ok(self.if_up(&r.host).await)),
             NodeRequest::FindPeer(r) => response(r, self.find_peer(&r.host).await),
             NodeRequest::AwaitPeer(r) => done(self.await_peer(NodeId(r.node), until)).await,

@@ -31,6 +31,7 @@ pub(super) fn bounded(request: &NodeRequest, until: Instant) -> Instant {
         | NodeRequest::ListEntries(_)
         | NodeRequest::FindConflict(_)
         | NodeRequest::FindMember(_)
+        | NodeRequest::ContactPort(_)
         | NodeRequest::FindMounts(_)
         | NodeRequest::FindServed(_)
         | NodeRequest::FindStranded(_)

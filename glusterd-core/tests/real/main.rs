@@ -63,4 +63,5 @@ mod unreadable;
 mod upgrade;
 mod upkeep;
 mod usual;
+mod volume_types;
 mod writer;

@@ -1,6 +1,7 @@
 //! Volumes with a thin arbiter, which runs on a machine without a daemon, while their bricks change.
 
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::former_bricks::refused;
 use super::operators::finds;
 use super::writer::Writer;
 
@@ -72,6 +73,8 @@ fn a_single_copy_has_no_thin_arbiter() {
     let field = filled("node{1,2}:/srv/b/v");
     field.node(4).sh("kill -KILL $(cat /run/ta.pid)");
     finds(field.node(1), &["thin-arbiter-away", "thin-arbiter-away"], 1);
+    let replace = "volume replace-brick v node2:/srv/b/v node2:/srv/b/w commit force";
+    refused(&field, replace, "The thin arbiter does not answer at node4:24007");
     start_thin_arbiter(&field);
     finds(field.node(1), &[], 0);
 
