@@ -57,6 +57,8 @@ impl LocalNode {
         let file = file_name(volume, trusted);
         let mut command = Command::new(GLUSTERFS)
             .args(["-f".to_owned(), format!("{}/{file}", dirs.volume_files(volume))])
+            // If a killed daemon leaves the mount behind, it does not count as one of a user.
+            .args(["--process-name", "clear-locks"])
             .args(["-l".to_owned(), format!("{}/{}-clearlocks-mnt.log", dirs.log, volume.name)]);
         if volume.options.flag("config.memory-accounting") == Some(true) {
             command = command.arg("--mem-accounting");

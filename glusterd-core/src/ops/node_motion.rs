@@ -258,6 +258,8 @@ impl LocalNode {
         written.await.map_err(unwritable)?;
         let client = Command::new(GLUSTERFS)
             .args(["--volfile", &path, &format!("--client-pid={CLIENT_PID}")])
+            // If a killed daemon leaves the mount behind, it does not count as one of a user.
+            .args(["--process-name", what])
             .args(["-l", &format!("{}/{volume}-{what}-mount.log", dirs.log)]);
         let blames: Vec<(String, Vec<u8>)> = ids
             .iter()
