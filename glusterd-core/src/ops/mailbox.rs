@@ -358,7 +358,7 @@ impl Mailbox {
         }
         let until = message.end();
         let response = match message.pool == self.store.pool().0 && message.body.may_travel() {
-            true => local.respond_within(&message.body, until).await,
+            true => local.respond_unless_late(&message.body, request, until).await,
             false => NodeResponse::Silent("This node does not answer that to others".to_owned()),
         };
         let Some(reply) = reply else { return };

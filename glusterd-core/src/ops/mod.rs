@@ -21,6 +21,7 @@ mod ganesha;
 mod held;
 mod kept;
 mod lagging;
+mod late_requests;
 mod mailbox;
 mod marks;
 mod message;

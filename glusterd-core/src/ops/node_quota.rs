@@ -161,6 +161,10 @@ impl LocalNode {
             if tokio::time::timeout(CHANGE_BOUND, ready).await.ok().flatten().is_none() {
                 tracing::warn!(%name, "the volume's processes are late: its files are visited anyway");
             }
+            // A late clean-up would end the count of a quota that is on again.
+            if !is_so(&store.versioned_view()) {
+                return tracing::info!(%name, "quota is not as that command has wanted it: no files are visited");
+            }
             for (_, brick) in volume.local_bricks(me) {
                 if let Err(error) = crawl_brick(&host, &server, &volume, brick, enabled).await {
                     tracing::warn!(path = brick.path, %error, "quota's visit of a brick failed");

@@ -46,3 +46,31 @@ fn bricks_that_are_reset_in_a_row_leave_mounts_their_quorum() {
     field.must(1, "volume reset-brick v node2:/srv/b/v start");
     writer.end(&field.client);
 }
+
+/// The request has reached its machine, and not that the message has gone with its sender's session.
+#[test]
+fn a_daemon_that_was_frozen_stops_no_brick_for_a_command_that_has_failed() {
+    let field = Field::pool(Plan { session_ttl_s: 120, ..Plan::of(Backend::Etcd, 3) }, 3);
+    field.must(1, "volume create v node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    let node = field.node(3);
+    let brick = node.sh("pgrep -x glusterfsd").out;
+    node.sh("kill -STOP $(cat /run/glusterd.pid)");
+    let reset = std::thread::scope(|scope| {
+        let line = "volume reset-brick v node3:/srv/b/v start";
+        let reset = scope.spawn(|| field.gluster(1, line));
+        node.sh("sleep 3");
+        field.cut_off(3);
+        field.node(1).end("TERM");
+        reset.join().unwrap()
+    });
+    assert_ne!(reset.exit, 0, "{reset:?}");
+    field.start(1);
+    node.sh("kill -CONT $(cat /run/glusterd.pid)");
+    field.heal();
+    node.until("the request is dropped", SETTLE, |node| {
+        node.sh("grep -q 'is not carried out' /var/log/glusterfs/glusterd.log").exit == 0
+    });
+    field.agree(&[1, 2, 3]).unwrap();
+    assert_eq!(node.sh("pgrep -x glusterfsd").out, brick, "{}", field.logs());
+}
