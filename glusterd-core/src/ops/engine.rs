@@ -33,6 +33,8 @@ use uuid::Uuid;
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(45);
 /// An event takes milliseconds.
 const NEWER_VIEW_TIMEOUT: Duration = Duration::from_secs(5);
+/// A command may have used up its time for a node that does not answer. The CLI waits ten seconds longer.
+const UNDO_TIME_MIN: Duration = Duration::from_secs(8);
 /// Losing a leader and finding another one takes less, on every service.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 /// For commands that meet the same one on another node: see [`Operation::tries_again`].
@@ -312,6 +314,7 @@ impl Engine {
     }
 
     async fn undo(&self, undo: &[(NodeId, NodeRequest)], until: Instant) {
+        let until = until.max(Instant::now() + UNDO_TIME_MIN);
         for (node, why) in self.nodes.send_all(undo, until).await {
             tracing::warn!(?node, why, "what was done for a change that was not made stays");
         }

@@ -50,6 +50,10 @@ impl Supervisor {
         volume: &VolumeName,
         path: &str,
     ) -> Result<(), String> {
+        // An administrator has stopped it, and may be pulling its disk.
+        if self.is_retired(path) {
+            return Ok(());
+        }
         self.retire_brick(view, volume, path).await?;
         let again = Instant::now() + REPLACED_MAX;
         let retry = BrickRetry { failures: 0, again, why: String::new() };

@@ -518,6 +518,12 @@ async fn a_suspended_brick_comes_back_unless_another_takes_its_place() {
     tokio::time::sleep(REPLACED_MAX).await;
     node.supervisor.retry_bricks(|| Arc::new(node.view.clone())).await;
     assert_eq!(node.running(), all, "nobody said what became of the change");
+
+    node.supervisor.retire_brick(&node.view, &name("v"), "/bricks/a").await.unwrap();
+    suspend().await;
+    node.supervisor.resume_brick(&name("v"), "/bricks/a");
+    node.supervisor.retry_bricks(|| Arc::new(node.view.clone())).await;
+    assert_eq!(node.running(), all[1..], "an administrator has stopped it");
 }
 
 /// Whatever fails on the way: a forced start with a healthy machine brings everything up, and a stop
