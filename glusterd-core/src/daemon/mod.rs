@@ -35,6 +35,7 @@ mod relocate;
 mod renamed_volumes;
 mod replace;
 mod restore;
+mod restored_snapshots;
 mod restored_volume;
 mod security;
 mod status;

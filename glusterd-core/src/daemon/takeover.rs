@@ -10,6 +10,7 @@ use super::decision::{Decisions, Question};
 use super::file_systems::unknown_fsids;
 use super::lineage::Lineage;
 use super::reconcile::taken_volume;
+use super::restored_snapshots::without_restored;
 use super::unversioned::FoundAtStart;
 use crate::boot::Side;
 use crate::membership::{BeginOrder, Identity, OwnStore, PoolBootstrap, is_free};
@@ -230,6 +231,7 @@ impl Takeover {
         versioned: VersionedView,
         edits: &[Edit],
     ) -> std::result::Result<(), Attempt> {
+        let edits = &without_restored(&versioned.view, edits);
         match self.store.commit_in_parts(versioned, edits, FIRST_VIEW).await {
             Ok(()) => return Ok(()),
             Err(CommitError::Refused(error)) if error.retry() == Retry::Never => {
