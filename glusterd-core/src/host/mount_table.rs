@@ -32,7 +32,17 @@ pub(super) fn mount_over(table: &str, path: &str) -> Option<MountLine> {
     lines(table).filter(holds).max_by_key(|line| line.dir.len())
 }
 
-fn lines(table: &str) -> impl Iterator<Item = MountLine> {
+/// The folder of its file system that the last mount on `dir` shows; `/` unless it is a bind mount or a subvolume. `info`: the text of
+/// `/proc/self/mountinfo`.
+pub(super) fn mounted_folder(info: &str, dir: &str) -> Option<String> {
+    info.lines().rev().find_map(|line| {
+        let mut words = line.split(' ').skip(3).map(unescape);
+        let (folder, at) = (words.next()?, words.next()?);
+        (at == dir).then_some(folder)
+    })
+}
+
+pub(super) fn lines(table: &str) -> impl Iterator<Item = MountLine> {
     let line = |line: &str| {
         let mut words = line.split(' ').map(unescape);
         let (device, dir) = (words.next()?, words.next()?);

@@ -1,10 +1,11 @@
-//! Bricks on btrfs: a snapshot is a subvolume `ID_N` at the top of the same file system.
+//! Bricks on btrfs: a snapshot is a subvolume `ID_N` of the same file system, in a folder at its top that root alone can enter. Former builds
+//! have made them at the top itself.
 //!
 //! What is copied is the subvolume that the brick lies in. Subvolumes inside a brick would be empty in the copy,
 //! so there must be none. File systems go by their UUID: names of disks change from one boot to the next.
 
 use super::super::mount_table::MountLine;
-use super::mounts::{mount, mount_hidden, mount_of_path, must, said, unmount};
+use super::mounts::{find_mount, mount, mount_hidden, mount_of_path, must, said, unmount};
 use super::{PlannedSnapshot, SnapshotDriver, SnapshotSpace};
 use crate::host::Host;
 use crate::host::brick_dir::mount_dir;
@@ -13,6 +14,8 @@ use async_trait::async_trait;
 use std::io::ErrorKind;
 
 const BTRFS: &str = "btrfs";
+/// Users can reach the top where it is mounted, and snapshots show what lay in closed folders.
+const SNAPSHOTS: &str = "gluster-snapshots";
 /// For a brick that has none.
 const NEW_SUBVOLUME: &str = "gluster-brick";
 
@@ -26,10 +29,14 @@ fn common_options(options: &str) -> String {
     options.split(',').filter(|option| !names_one(option)).collect::<Vec<_>>().join(",")
 }
 
-/// Name of the subvolume, at the top of the file system.
+/// Path of the subvolume from the top of the file system.
 fn subvolume(snapshot: &BrickMount) -> Result<&str, String> {
     let named = snapshot.options.split(',').find_map(|option| option.strip_prefix("subvol=/"));
-    let named = named.filter(|name| !name.is_empty() && !name.contains('/'));
+    let is_ours = |path: &&str| match path.split_once('/').unwrap_or((SNAPSHOTS, path)) {
+        (SNAPSHOTS, name) => !name.is_empty() && !name.contains('/'),
+        _ => false,
+    };
+    let named = named.filter(is_ours);
     named.ok_or_else(|| format!("'{}' names no subvolume", snapshot.options))
 }
 
@@ -181,7 +188,7 @@ impl SnapshotDriver for Btrfs {
             driver: BTRFS.to_owned(),
             device: format!("UUID={uuid}"),
             fs_name: BTRFS.to_owned(),
-            options: format!("{},subvol=/{name}", common_options(&mounted.options)),
+            options: format!("{},subvol=/{SNAPSHOTS}/{name}", common_options(&mounted.options)),
             origin: String::new(),
         };
         Ok(Some(PlannedSnapshot { mount, mount_dir }))
@@ -190,7 +197,10 @@ impl SnapshotDriver for Btrfs {
     async fn take(&self, host: &dyn Host, from: &str, to: &BrickMount) -> Result<(), String> {
         let name = subvolume(to)?;
         at_top(host, to, async |top| {
-            let path = format!("{top}/{name}");
+            let (folder, path) = (format!("{top}/{SNAPSHOTS}"), format!("{top}/{name}"));
+            let made = host.make_folder_of_root(&folder).await;
+            made.map_err(|error| format!("{SNAPSHOTS} at the top of {}: {error}", to.device))?;
+            must(host, "/bin/chmod", &["700", &folder]).await?;
             delete(host, &path).await?;
             must(host, BTRFS, &["subvolume", "snapshot", from, &path]).await
         })
@@ -209,6 +219,14 @@ impl SnapshotDriver for Btrfs {
 
     async fn remove(&self, host: &dyn Host, what: &BrickMount) -> Result<(), String> {
         let name = subvolume(what)?;
+        // Linux deletes a subvolume that is mounted, with the files that somebody has put there.
+        let is_part = |option: &str| {
+            let rest = option.strip_prefix("subvol=/").and_then(|path| path.strip_prefix(name));
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
+        if let Some(line) = find_mount(host, |line| line.options.split(',').any(is_part)).await {
+            return Err(format!("the subvolume {name} is mounted at {}", line.dir));
+        }
         at_top(host, what, async |top| delete(host, &format!("{top}/{name}")).await).await
     }
 
@@ -247,7 +265,8 @@ mod tests {
         let options = "rw,relatime,space_cache=v2,subvolid=257,subvol=/b1";
         assert_eq!(common_options(options), "rw,relatime,space_cache=v2");
         assert_eq!(subvolume(&of("rw,subvol=/ab_0")), Ok("ab_0"));
-        for bad in ["rw", "subvol=/", "subvol=/a/b"] {
+        assert_eq!(subvolume(&of("subvol=/gluster-snapshots/a_0")), Ok("gluster-snapshots/a_0"));
+        for bad in ["rw", "subvol=/", "subvol=/a/b", "subvol=/gluster-snapshots/"] {
             assert!(subvolume(&of(bad)).is_err(), "{bad}");
         }
     }

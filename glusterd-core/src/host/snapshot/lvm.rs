@@ -3,7 +3,7 @@
 //! Facts: glusterd-snapshot.c:3700-3790, 4630-4870, glusterd-snapshot-utils.c:2560-2720 (v10.3); the calls as
 //! recorded.
 
-use super::mounts::{mount, mount_of_path, must, said, unmount};
+use super::mounts::{bound_folder, mount, mount_of_path, must, said, unmount};
 use super::{PlannedSnapshot, SnapshotDriver, SnapshotSpace};
 use crate::host::Host;
 use crate::host::brick_dir::mount_dir;
@@ -122,6 +122,13 @@ impl SnapshotDriver for ThinLvm {
             return Err(NO_PROGRAMS.to_owned());
         }
         let Some(group) = group_of_thin(host, &mounted.device).await else { return Ok(None) };
+        if let Some(folder) = bound_folder(host, &mounted.dir).await {
+            return Err(format!(
+                "{path} lies in a bind mount of the folder {folder} of {}, and a snapshot would have its files in another place. \
+                 While the volume is stopped, put a symbolic link to that folder in the place of {}",
+                mounted.device, mounted.dir
+            ));
+        }
         let mount = BrickMount {
             driver: self.name().to_owned(),
             device: format!("/dev/{group}/{name}"),

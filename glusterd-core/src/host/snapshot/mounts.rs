@@ -1,6 +1,6 @@
 //! Mounts and unmounts by the system's own programs, and reads what is mounted.
 
-use super::super::mount_table::{MountLine, mount_of, mount_over};
+use super::super::mount_table::{MountLine, lines, mount_of, mount_over, mounted_folder};
 use super::super::{Command, Exit, Host};
 use crate::model::BrickMount;
 use std::time::Duration;
@@ -26,6 +26,20 @@ async fn table(host: &dyn Host) -> String {
 /// The mount that a path without links lies in.
 pub(super) async fn mount_of_path(host: &dyn Host, path: &str) -> Option<MountLine> {
     mount_over(&table(host).await, path)
+}
+
+/// The first mount of the machine for which `is_wanted` holds.
+pub(super) async fn find_mount(
+    host: &dyn Host,
+    is_wanted: impl Fn(&MountLine) -> bool,
+) -> Option<MountLine> {
+    lines(&table(host).await).find(is_wanted)
+}
+
+/// The folder of a file system that is mounted at `dir`, if that is not its top.
+pub(super) async fn bound_folder(host: &dyn Host, dir: &str) -> Option<String> {
+    let info = host.read("/proc/self/mountinfo", TABLE_BYTES_MAX).await.ok()?;
+    mounted_folder(&String::from_utf8_lossy(&info), dir).filter(|folder| folder != "/")
 }
 
 /// Mounted there already is fine. Programs and devices in a snapshot are of use to nobody: a brick only stores them.

@@ -155,3 +155,44 @@ fn a_snapshot_opens_nothing_that_its_volume_keeps_closed() {
     field.must(1, "snapshot restore s");
     assert_eq!(login(), before);
 }
+
+/// The files are those of a node that was away while stock's daemons restored the snapshot.
+#[test]
+fn a_snapshot_that_was_restored_does_not_come_back_from_a_nodes_files() {
+    let field = field();
+    field.must(1, "snapshot create s v no-timestamp");
+    field.must(1, "snapshot activate s");
+    super::must(field.node(3), "cp -a /var/lib/glusterd/snaps/s /run/s");
+    super::must(&field.client, "umount /mnt/m");
+    field.must(1, "volume stop v");
+    field.must(1, "snapshot restore s");
+    field.must(1, "volume start v");
+    field.node(3).end("TERM");
+    super::must(field.node(3), "cp -a /run/s /var/lib/glusterd/snaps/s");
+    field.start(3);
+    field.until("node3 takes part", SETTLE, |field| {
+        field.gluster(3, "volume set v user.mark 3").exit == 0
+    });
+    for node in NODES {
+        assert_eq!(field.must(node, "snapshot list"), "No snapshots present\n");
+    }
+}
+
+#[test]
+fn subvolumes_are_closed_to_users_and_stay_while_they_are_mounted() {
+    let field = field();
+    let node = field.node(2);
+    field.must(1, "snapshot create s v no-timestamp");
+    let read = |path: &str| node.sh(&format!("runuser -u nobody -- cat {path}/brick/probe")).out;
+    let subvolume = format!("/run/top/{}", copies(node)[0]);
+    assert_eq!([read("/run/top/b1"), read(&subvolume)], ["x\n", ""]);
+
+    super::must(node, &format!("mkdir /run/kept && mount --bind {subvolume}/brick /run/kept"));
+    field.must(1, "snapshot delete s");
+    assert_eq!(NODES.map(|node| copies_on(&field, node)), [0, 1, 0]);
+    assert_eq!(super::must(node, "cat /run/kept/probe && umount /run/kept").out, "x\n");
+    // A daemon tries again each minute, and when it starts.
+    node.end("TERM");
+    field.start(2);
+    field.until("it is removed", SETTLE, |field| copies_on(field, 2) == 0);
+}

@@ -66,6 +66,13 @@ fn a_daemon_that_dies_leaves_all_or_nothing() {
         machine.must(&format!("volume delete {volume}"));
     }
     assert_eq!((copies(&machine).len(), own_mounts(&machine)), (0, 0));
+
+    // A snapshot of the whole file system would have the brick in another place.
+    must(&machine, "mkdir /srv/b1/part /srv/bound && mount --bind /srv/b1/part /srv/bound");
+    machine.must("volume create w node1:/srv/bound/brick");
+    machine.must("volume start w");
+    let said = machine.gluster("snapshot create s w");
+    assert!(said.exit != 0 && said.err.contains("bind mount") == on_thin_volumes(), "{said:?}");
 }
 
 /// They need device-mapper, which not every machine has.
