@@ -10,7 +10,7 @@ use super::last_copy::{refuse_last_copies, refuse_quorum_of_fewer, status_of_set
 use super::missing_mounts::{await_mounts_at_sets, await_stranded_mounts, refuse_missing_mounts};
 use super::motion::{new_task, refuse_former_task, refuse_unfit_clients};
 use super::remove_layout::{Leaving, layout_after, leaving};
-use super::replication::refuse_while_replicating;
+use super::replication::{refuse_renumbered_locks, refuse_while_replicating};
 use super::thin_arbiter::refuse_lost_votes;
 use crate::model::{DefragStatus, Kind, Progress, Refusal, Task, TaskKind, Volume};
 use crate::ops::{Access, CommandHooks, Commit, GetStatus, NodeError, Operation, PlanContext};
@@ -272,6 +272,7 @@ impl Operation for RemoveBrick {
                 self.remove(volume, &leaving)
             }
             RemovalAction::Force => {
+                refuse_renumbered_locks(volume, &leaving.positions)?;
                 await_mounts_at_sets(cx, volume, &leaving.positions).await;
                 let status = status_of_sets(cx, volume, &leaving.positions).await?;
                 refuse_last_copies(cx, volume, &status, &leaving.positions).await?;

@@ -125,6 +125,15 @@ pub fn stop_removals(records: &mut Records) -> Vec<VolumeName> {
     open.into_iter().map(|(volume, _)| volume.name).collect()
 }
 
+/// Stops the replication of the `revived` volumes, which were deleted since the backup: the other site may be in use by now.
+pub fn stop_replication(records: &mut Records, revived: &[VolumeName], done: &mut RestoredVolumes) {
+    for (mut volume, swept) in volumes(records) {
+        if revived.contains(&volume.name) && done.stop_all_sessions(&mut volume) {
+            put_volume(records, &volume, swept);
+        }
+    }
+}
+
 /// What to tell of a volume that [`stop_removals`] has returned.
 pub fn told_removal(name: &VolumeName) -> String {
     format!(
@@ -357,6 +366,18 @@ mod tests {
         );
         let stopped = stop_removals(&mut records);
         (volumes(&records).remove(0).0, stopped)
+    }
+
+    #[test]
+    fn a_volume_that_comes_back_replicates_to_no_site() {
+        let mut saved = sample::volume("v", &["/a"]);
+        saved.sessions.push(sample::session("far::sv"));
+        saved.sessions[0].state = crate::model::ReplicationState::Started;
+        let (mut records, mut done) = (backup(&[&saved]), RestoredVolumes::default());
+        stop_replication(&mut records, &[], &mut done);
+        assert!(volumes(&records)[0].0.is_replicating());
+        stop_replication(&mut records, &[saved.name], &mut done);
+        assert!(!volumes(&records)[0].0.is_replicating() && done.stopped_sessions.len() == 1);
     }
 
     #[test]

@@ -134,6 +134,7 @@ impl Relocation {
             kept.returned.extend(gone.filter_map(|(_, names)| names.into_iter().next()));
             kept.revived
                 .extend(volume_names(records).filter(|name| !files.volumes.contains_key(name)));
+            stop_replication(records, &kept.revived, &mut kept.volumes);
             kept.revived_snapshots = drop_restored_snapshots(records, &files);
             kept.volumes.options.extend(count_pool_options_as_newer(records, &files.global));
             kept.after = noted_change(&host, records.pool).await;
@@ -266,7 +267,7 @@ impl KeptAtRestore {
         );
         lines.extend(self.stopped_removals.iter().map(told_removal));
         lines.extend(self.volumes.stopped_sessions.iter().map(|(name, secondary)| {
-            format!("volume {name}: its replication to {secondary} does not run in the backup, and is stopped\n")
+            format!("volume {name}: its replication to {secondary} is stopped, since that site may have been used meanwhile\n")
         }));
         lines.extend(self.volumes.options.iter().map(told_option));
         lines.concat()

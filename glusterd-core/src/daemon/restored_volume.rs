@@ -17,7 +17,7 @@ pub struct RestoredVolumes {
     pub options: Vec<OptionDifference>,
     /// They were stopped, and the backup has them started.
     pub started: Vec<VolumeName>,
-    /// With the secondary. The backup has them stopped, and may be later than the files.
+    /// With the secondary. The backup has them stopped, and may be later than the files; or the volume was deleted since.
     pub stopped_sessions: Vec<(VolumeName, String)>,
 }
 
@@ -55,6 +55,17 @@ impl RestoredVolumes {
             self.stop_sessions(&mut volume, saved);
         }
         volume
+    }
+
+    /// Whether one has run.
+    pub fn stop_all_sessions(&mut self, volume: &mut Volume) -> bool {
+        let before = self.stopped_sessions.len();
+        for session in volume.sessions.iter_mut().filter(|it| it.state == ReplicationState::Started)
+        {
+            session.state = ReplicationState::Stopped;
+            self.stopped_sessions.push((volume.name.clone(), session.secondary.to_string()));
+        }
+        self.stopped_sessions.len() > before
     }
 
     /// A session that was stopped for a failover would overwrite the site that is in use.

@@ -7,7 +7,7 @@ use super::node::{LocalNode, no_such_volume};
 use super::request::{CheckSessionSetting, FindRemoteVolume, ResetSyncTime, VerifySecondary};
 use super::session_settings::{SettingCheck, check_setting};
 use crate::host::{Command, Exit, Host, library_folder};
-use crate::model::{Refusal, VolumeId};
+use crate::model::{Refusal, ReplicationSession, VolumeId};
 use crate::supervise::BrickWorker;
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -126,11 +126,14 @@ impl LocalNode {
         let volume = view.volume(&asked.volume).ok_or_else(no_such_volume)?;
         let session = volume.sessions.iter().find(|session| session.number == asked.session);
         let Some(session) = session else { return Ok(()) };
-        let attribute = session.time_attribute(volume.id);
-        for (_, brick) in volume.local_bricks(view.me) {
-            reset_times(&*self.host, &brick.path, &attribute)
-                .await
-                .map_err(|error| Refusal::staged(format!("{}: {error}", brick.path)))?;
+        for remote_id in [session.remote_id].into_iter().chain(asked.new_remote_id.map(VolumeId)) {
+            let attribute =
+                ReplicationSession { remote_id, ..session.clone() }.time_attribute(volume.id);
+            for (_, brick) in volume.local_bricks(view.me) {
+                reset_times(&*self.host, &brick.path, &attribute)
+                    .await
+                    .map_err(|error| Refusal::staged(format!("{}: {error}", brick.path)))?;
+            }
         }
         Ok(())
     }

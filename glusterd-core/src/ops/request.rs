@@ -263,7 +263,13 @@ requests! {{
     /// Does the installed release know such a setting of sessions?
     CheckSetting: CheckSessionSetting { name: String, value: Option<String>, } -> SettingCheck;
     /// Forget how far that session of the volume has come.
-    ResetSyncTime: ResetSyncTime { volume: String, session: u32, } -> ();
+    ResetSyncTime: ResetSyncTime {
+        volume: String,
+        session: u32,
+        /// The secondary's id, if that was created anew since the session's last start.
+        #[serde(default)]
+        new_remote_id: Option<Uuid>,
+    } -> ();
 } {
     /// Seconds since 1970.
     TellTime -> String;

@@ -113,7 +113,13 @@ fn files_arrive_and_what_fails_is_named() {
     );
     field.must(1, &format!("{SESSION} start force"));
     field.must(1, &format!("{SESSION} stop"));
+    // Monitors that start by themselves note their progress under the id of a secondary that was created anew.
+    for line in ["stop sv", "delete sv", "create sv node2:/srv/b/new", "start sv"] {
+        field.must(2, &format!("volume {line}"));
+    }
     field.must(1, &format!("{SESSION} delete reset-sync-time"));
+    let id = must(field.node(2), "sed -n s/^volume-id=//p /var/lib/glusterd/vols/sv/info");
+    must(field.node(1), &format!("getfattr -m - /srv/b/gv | grep {}.stime", id.trim()));
     assert_eq!(field.node(1).sh("ls /var/lib/glusterd/geo-replication | grep gv_").out, "");
 }
 

@@ -1,5 +1,6 @@
 //! `delete` of a session; the options that it needed stay on, as in stock.
 
+use super::switch::new_remote_id;
 use super::{NamedSession, put_workdir};
 use crate::cli::common::{COMMIT, all_done, holders};
 use crate::model::Refusal;
@@ -29,7 +30,11 @@ impl Operation for DeleteSession {
         }
         if self.reset {
             // Before the change: a brick that forgot nothing would leave files out later.
-            let reset = ResetSyncTime { volume: volume.name.to_string(), session: session.number };
+            let is_of_no_other = |id: &_| volume.sessions.iter().all(|it| it.remote_id != *id);
+            let new_remote_id = new_remote_id(cx, session).await.filter(is_of_no_other);
+            let new_remote_id = new_remote_id.map(|id| id.0);
+            let (name, session) = (volume.name.to_string(), session.number);
+            let reset = ResetSyncTime { volume: name, session, new_remote_id };
             all_done(cx.view, cx.ask_all(holders(cx.view, volume), reset).await, COMMIT)?;
         }
         let mut after = (**volume).clone();

@@ -160,6 +160,22 @@ pub fn refuse_while_replicating(volume: &Volume) -> Result<(), Refusal> {
     )))
 }
 
+/// For a forced removal of the bricks at `positions`. With a meta volume a set's workers take a lock by the number that the set had
+/// when their monitor started. Only some monitors start anew, so two sets could wait for one lock, and one would not be replicated.
+pub fn refuse_renumbered_locks(volume: &Volume, positions: &[usize]) -> Result<(), Refusal> {
+    let has_locks = |session: &ReplicationSession| {
+        let setting = session.setting("use-meta-volume").and_then(boolean);
+        session.state.is_active() && setting == Some(true)
+    };
+    let leaf = volume.layout.leaf();
+    let leaves = |set: usize| (set * leaf..(set + 1) * leaf).all(|at| positions.contains(&at));
+    let moves_up = (1..volume.bricks.len() / leaf).any(|set| leaves(set - 1) && !leaves(set));
+    match moves_up && volume.sessions.iter().any(has_locks) {
+        true => refuse_while_replicating(volume),
+        false => Ok(()),
+    }
+}
+
 /// Options by which bricks tell workers what has changed.
 const NEEDED: [&str; 2] = ["changelog.changelog", "geo-replication.indexing"];
 

@@ -117,7 +117,10 @@ pub(super) async fn why_by_tar(
 
 /// The id of the secondary volume, if that was created anew. Workers note their progress under the id that they find there, and
 /// `reset-sync-time` has to find it. A site that does not answer keeps no session from starting.
-async fn new_remote_id(cx: &PlanContext<'_>, session: &ReplicationSession) -> Option<VolumeId> {
+pub(super) async fn new_remote_id(
+    cx: &PlanContext<'_>,
+    session: &ReplicationSession,
+) -> Option<VolumeId> {
     let secondary = &session.secondary;
     let asked =
         FindRemoteVolume { host: secondary.host.clone(), volume: secondary.volume.to_string() };

@@ -1,7 +1,8 @@
 //! The commands against recordings of stock's daemon: each request has the recorded answer.
 
+use super::refuse_renumbered_locks;
 use crate::cli::ROWS;
-use crate::model::{NodeId, Refusal, ReplicationState, Volume};
+use crate::model::{NodeId, Refusal, ReplicationSession, ReplicationState, Volume};
 use crate::ops::scripted::ScriptedNodes;
 use crate::ops::{NodeRequest, NodeResponse, SettingCheck};
 use crate::options::NodeFacts;
@@ -174,4 +175,16 @@ fn what_stock_says_of_others_besides() {
         (-1, true)
     );
     assert_eq!(site.ask(&[("type", "1")]).0, 0, "the others begin without it");
+}
+
+#[test]
+fn sets_keep_their_numbers_while_workers_lock_by_them() {
+    let mut volume = sample::volume("v", &["/a", "/b", "/c"]);
+    volume.layout = crate::model::Layout::DISTRIBUTE;
+    let state = ReplicationState::Started;
+    volume.sessions.push(ReplicationSession { state, ..sample::session("far::sv") });
+    assert!(refuse_renumbered_locks(&volume, &[0]).is_ok());
+    volume.sessions[0].set("use-meta-volume", Some("true"));
+    let is_refused = |positions: &[usize]| refuse_renumbered_locks(&volume, positions).is_err();
+    assert!(is_refused(&[0]) && is_refused(&[1]) && !is_refused(&[1, 2]));
 }

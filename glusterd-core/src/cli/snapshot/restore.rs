@@ -8,7 +8,9 @@ use super::taking::{BrickRefusals, NewBricks, Writers, plan, take};
 use crate::cli::common::{PRE_VALIDATION, all_done, holders};
 use crate::cli::exports::write_export;
 use crate::cli::replication::keep_hearing;
-use crate::model::{Brick, Refusal, SCHEDULE, Volume, VolumeSnapshot, errno};
+use crate::model::{
+    Brick, Refusal, ReplicationSession, ReplicationState, SCHEDULE, Volume, VolumeSnapshot, errno,
+};
 use crate::ops::{Access, Commit, GetSnapshotSpace, Operation, PlanContext};
 use crate::options::{end_export, is_exported};
 use crate::rpc::Dict;
@@ -41,9 +43,15 @@ fn restored(volume: &Volume, snapshot: &VolumeSnapshot) -> Volume {
         restored_from_snap: snapshot.id,
         snapshot: None,
         task: None,
-        sessions: volume.sessions.clone(),
+        sessions: volume.sessions.iter().map(stopped).collect(),
         ..(**copy).clone()
     }
+}
+
+/// Workers would overwrite the other site's files with the snapshot's older ones as soon as the volume is started.
+fn stopped(session: &ReplicationSession) -> ReplicationSession {
+    let state = if session.state.is_active() { ReplicationState::Stopped } else { session.state };
+    ReplicationSession { state, ..session.clone() }
 }
 
 /// After the configuration was restored from a backup, a snapshot may be on record that was deleted since. Nodes that are away
@@ -135,9 +143,10 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn sessions_keep_what_their_workers_need() {
+    fn sessions_are_stopped_and_keep_what_their_workers_need() {
         let mut volume = Volume { status: Status::Stopped, ..sample::volume("v", &["/b"]) };
-        volume.sessions.push(sample::session("far::sv"));
+        let state = ReplicationState::Started;
+        volume.sessions.push(ReplicationSession { state, ..sample::session("far::sv") });
         volume.options.set("changelog.changelog", "on");
         let (mut view, snapshot) = (sample::view(vec![volume]), sample::snapshot("s", "v"));
         Arc::make_mut(&mut view.snapshots).insert(snapshot.name.clone(), Arc::new(snapshot));
@@ -146,6 +155,7 @@ mod tests {
         let commit = nodes.run(&restore, &view, &mut Dict::new()).unwrap().unwrap();
         let Edit::PutVolume(after) = &commit.edits[0] else { panic!("{commit:?}") };
         assert!(after.options.is_on("changelog.changelog"));
+        assert_eq!(after.sessions[0].state, ReplicationState::Stopped);
     }
 
     #[test]
