@@ -23,25 +23,21 @@ pub fn refuse_left_links(bricks: &[PlacedBrick]) -> Result<(), Refusal> {
 /// Refuses further copies that hold files of their time as a brick, with force too: healing would pass these files over,
 /// and clients would read them. Stock takes such a brick.
 pub fn refuse_former_files(copies: &[PlacedBrick]) -> Result<(), Refusal> {
-    let found =
-        |brick: &PlacedBrick| Some((brick.spec.clone(), brick.checked.former_file.clone()?));
-    let Some((brick, file)) = copies.iter().find_map(found) else { return Ok(()) };
-    Err(Refusal::staged(format!(
-        "{brick} holds files from its time as a brick ({file:?} is one). They would not be healed, and clients would \
-         read them. Take an empty folder. Only if it is the very disk of the brick that it replaces, or nothing was \
-         written since it left: create the file {}/{FILES_ARE_CURRENT} there and repeat the command.",
-        brick.path
-    )))
+    copies.iter().try_for_each(|copy| refuse_unhealed(copy, "clients would read them"))
 }
 
 /// The same for a brick that takes another one's place in a dispersed set. Clients pass old fragments over, but nothing lists them for
 /// healing, so that the set only seems to have its redundancy.
 pub fn refuse_former_fragments(brick: &PlacedBrick) -> Result<(), Refusal> {
+    refuse_unhealed(brick, "files would be lost with the next brick")
+}
+
+fn refuse_unhealed(brick: &PlacedBrick, harm: &str) -> Result<(), Refusal> {
     let PlacedBrick { spec, checked, .. } = brick;
     let Some(file) = &checked.former_file else { return Ok(()) };
     Err(Refusal::staged(format!(
-        "{spec} holds files from its time as a brick ({file:?} is one). They would not be healed, and files would be lost with the \
-         next brick. Take an empty folder. Only if it is the very disk of the brick that it replaces, or nothing was written since it \
+        "{spec} holds files from its time as a brick ({file:?} is one). They would not be healed, and {harm}. \
+         Take an empty folder. Only if it is the very disk of the brick that it replaces, or nothing was written since it \
          left: create the file {}/{FILES_ARE_CURRENT} there and repeat the command.",
         spec.path
     )))

@@ -128,7 +128,8 @@ pub fn stop_removals(records: &mut Records) -> Vec<VolumeName> {
 /// Stops the replication of the `revived` volumes, which were deleted since the backup: the other site may be in use by now.
 pub fn stop_replication(records: &mut Records, revived: &[VolumeName], done: &mut RestoredVolumes) {
     for (mut volume, swept) in volumes(records) {
-        if revived.contains(&volume.name) && done.stop_all_sessions(&mut volume) {
+        if revived.contains(&volume.name) && volume.is_replicating() {
+            done.stop_sessions(&mut volume, |_| true);
             put_volume(records, &volume, swept);
         }
     }

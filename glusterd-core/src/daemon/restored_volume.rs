@@ -4,7 +4,7 @@
 //! things are on the bricks, which no restore sets back.
 
 use super::reconcile::taken_volume;
-use crate::model::{OptionList, ReplicationState, Volume, VolumeName};
+use crate::model::{OptionList, ReplicationSession, ReplicationState, Volume, VolumeName};
 use crate::options::is_bound_to_data;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -52,30 +52,24 @@ impl RestoredVolumes {
             if saved.quota.version > known.quota.version {
                 volume.quota = saved.quota.clone();
             }
-            self.stop_sessions(&mut volume, saved);
+            self.stop_sessions(&mut volume, |session| {
+                let saved = saved.sessions.iter().find(|it| it.secondary == session.secondary);
+                saved.is_some_and(|it| {
+                    matches!(it.state, ReplicationState::Stopped | ReplicationState::Paused)
+                })
+            });
         }
         volume
     }
 
-    /// Whether one has run.
-    pub fn stop_all_sessions(&mut self, volume: &mut Volume) -> bool {
-        let before = self.stopped_sessions.len();
-        for session in volume.sessions.iter_mut().filter(|it| it.state == ReplicationState::Started)
-        {
-            session.state = ReplicationState::Stopped;
-            self.stopped_sessions.push((volume.name.clone(), session.secondary.to_string()));
-        }
-        self.stopped_sessions.len() > before
-    }
-
-    /// A session that was stopped for a failover would overwrite the site that is in use.
-    fn stop_sessions(&mut self, volume: &mut Volume, saved: &Volume) {
-        for session in volume.sessions.iter_mut().filter(|it| it.state == ReplicationState::Started)
-        {
-            let saved = saved.sessions.iter().find(|it| it.secondary == session.secondary);
-            if saved.is_some_and(|it| {
-                matches!(it.state, ReplicationState::Stopped | ReplicationState::Paused)
-            }) {
+    /// Stops the started sessions that may have been stopped for a failover: they would overwrite the site that is in use.
+    pub fn stop_sessions(
+        &mut self,
+        volume: &mut Volume,
+        may_be_over: impl Fn(&ReplicationSession) -> bool,
+    ) {
+        for session in &mut volume.sessions {
+            if session.state == ReplicationState::Started && may_be_over(session) {
                 session.state = ReplicationState::Stopped;
                 self.stopped_sessions.push((volume.name.clone(), session.secondary.to_string()));
             }
@@ -121,7 +115,6 @@ pub fn merged_options(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::ReplicationSession;
     use crate::supervise::sample;
 
     #[test]

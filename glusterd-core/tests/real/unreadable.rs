@@ -1,6 +1,7 @@
 //! What cannot be read, or gives no answer, does not count as absent, empty or healed.
 
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::former_bricks::with_mounted;
 use super::operators::finds;
 use super::sandbox::{Kind, Sandbox};
 use super::writer::Writer;
@@ -14,11 +15,7 @@ fn is_online(machine: &Sandbox, brick: &str) -> bool {
 }
 
 fn with_mounted_copies() -> Field {
-    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
-    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
-    field.must(1, "volume start v");
-    field.mount("v");
-    field
+    with_mounted("volume create v replica 3 node{1,2,3}:/srv/b/v force")
 }
 
 #[test]
