@@ -42,7 +42,7 @@ fn a_shared_process_is_found_again() {
     writer.end(&field.client);
 }
 
-/// With force stock's daemon gives the running bricks the new volume's mark, and they do not start again.
+/// With force the running bricks would get the new volume's mark, and not start again.
 #[test]
 fn no_volume_is_created_on_a_brick_under_another_path() {
     let field = behind_a_link("off");

@@ -47,7 +47,7 @@ fn bricks_that_are_reset_in_a_row_leave_mounts_their_quorum() {
     writer.end(&field.client);
 }
 
-/// The request has reached its machine, and not that the message has gone with its sender's session.
+/// The request reaches the frozen daemon's machine. The news of its withdrawal does not, since the machine is cut off by then.
 #[test]
 fn a_daemon_that_was_frozen_stops_no_brick_for_a_command_that_has_failed() {
     let field = Field::pool(Plan { session_ttl_s: 120, ..Plan::of(Backend::Etcd, 3) }, 3);

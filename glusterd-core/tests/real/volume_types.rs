@@ -1,5 +1,4 @@
-//! Changes of bricks in volumes with an arbiter or with fragments, where rules for plain copies do not fit. Stock's daemon takes all
-//! that is refused here.
+//! Changes of bricks in volumes with an arbiter or with fragments, where rules for plain copies do not fit.
 
 use super::field::{Field, SETTLE};
 use super::former_bricks::{delete, must, refused, with_mounted};
