@@ -64,6 +64,8 @@ pub(super) const MISSED_BY_RESTORE: &str = "The pool was restored from a backup 
      another service before them.";
 pub(super) const MISSED_BY_FORCE: &str =
     "The pool was forced to go on by a node that had missed changes which this node knows.";
+pub(super) const UNFINISHED: &str = "A 'glusterd coordinator restore', 'copy' or 'keep' has not finished, and the coordination service may have \
+     only a part of what it was to write. Giving that command again finishes it; the first two need glusterd stopped on all nodes.";
 const AFTER_MISSED: &str = "Volumes go on as this node's files say, and nothing can be changed here until an administrator has \
                              decided: 'glusterd coordinator keep' shows the differences.";
 
@@ -101,7 +103,8 @@ impl Decisions {
             }
             Question::Outdated { why, differences } => {
                 let told = differences.iter().map(|one| format!("{one}\n")).collect::<String>();
-                let is_missed = [MISSED_BY_RESTORE, MISSED_BY_FORCE].contains(&why.as_str());
+                let is_missed =
+                    [MISSED_BY_RESTORE, MISSED_BY_FORCE, UNFINISHED].contains(&why.as_str());
                 let advice = if is_missed { AFTER_MISSED } else { OUTDATED };
                 (format!("{why}\n{told}"), format!("{why} {advice}"))
             }

@@ -2,7 +2,7 @@
 //! the pool moved to another service. See docs/decisions/0071.
 
 use super::changes::{as_service, difference, risk_of_deletion, risks};
-use super::decision::{MISSED_BY_FORCE, MISSED_BY_RESTORE};
+use super::decision::{MISSED_BY_FORCE, MISSED_BY_RESTORE, UNFINISHED};
 use super::reconcile::{taken_options, taken_volume};
 use crate::boot::Side;
 use crate::host::Host;
@@ -43,6 +43,7 @@ impl Lineage {
             )));
         }
         Ok(there.outdated(noted).map(|why| match why {
+            Outdated::Unfinished => UNFINISHED.to_owned(),
             Outdated::MovedTo(other) => {
                 format!("The pool's configuration has moved from {url} to {other}.")
             }
@@ -117,8 +118,13 @@ impl Lineage {
         let there = generation(&**store.coordinator(), versioned.pool).await?;
         let mut next =
             Generation::after([there.is].into_iter().chain(self.noted)).continuing(&there);
-        if let Some(seen) = noted_change(&*self.host, versioned.pool).await {
+        let seen = noted_change(&*self.host, versioned.pool).await;
+        if let Some(seen) = seen {
             next.accept(seen);
+        }
+        // The command that was cut off has not said which changes it takes back.
+        if there.is_unfinished {
+            next.note_restore(seen.unwrap_or_default());
         }
         let mut edits = match side {
             Side::Files => as_files(versioned, files),

@@ -7,7 +7,7 @@ use super::answer::CommandAnswer;
 use super::ask::{RunningDaemon, begin, renew_authority};
 use super::backends::OpenUrl;
 use super::check::check;
-use super::decision::{Consent, keep};
+use super::decision::{Consent, UNFINISHED, keep};
 use super::dump_file::save;
 use super::force::{force_new_quorum, nobody_else_runs};
 use super::machine::machine;
@@ -104,6 +104,7 @@ impl Relocation {
             self.nobody_runs(service, pool, &BTreeSet::new()).await?;
         }
         let left = from.generation(pool).await?;
+        ensure!(!left.is_unfinished, "{}: {UNFINISHED}", from.url);
         let target = without_parameters(to.url);
         let other = left.moved_to.as_deref().filter(|other| *other != target);
         if let Some(other) = other.filter(|_| !replace) {
@@ -123,7 +124,7 @@ impl Relocation {
         ensure!(source == records, "{} changed while being copied: copy again", from.url);
         self.nobody_runs(&from, pool, &BTreeSet::new()).await?;
         let there = to.generation(pool).await?;
-        let is_done = changed == 0 && left.moved_to.is_some() && there.parent == left.is.id;
+        let is_done = !there.is_unfinished && left.moved_to.is_some() && there.parent == left.is.id;
         if !is_done {
             // The pool may go on in the source before its nodes are given the new url. They ask then, as after a restore.
             let (copied, _) =
@@ -261,6 +262,7 @@ impl Relocation {
     }
 
     /// Writes, then compares what is there with what should be. The pool's nodes, and `own`, belong to it there from now on.
+    /// Nodes do not follow what was written before [`Relocation::begin_generation`].
     pub(super) async fn write(
         &self,
         to: &NamedService<'_>,
@@ -271,6 +273,7 @@ impl Relocation {
         let (pool, store) = (records.pool, &*to.store);
         let nodes: BTreeSet<NodeId> = records.nodes().into_keys().chain(own).collect();
         self.nobody_runs(to, pool, &nodes).await?;
+        records.announce(store, replace).await.with_context(|| to.url.to_owned())?;
         let changed = records.write(store, replace).await.with_context(|| to.url.to_owned())?;
         ensure!(to.read(pool).await? == *records, "{}: not what was written", to.url);
         set_members(store, pool, &nodes).await.with_context(|| to.url.to_owned())?;

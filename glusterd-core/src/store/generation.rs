@@ -33,6 +33,9 @@ pub struct Generation {
     /// The latest quorums of the built-in store that were forced on the way to it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forced: Vec<ForcedQuorum>,
+    /// The records are being replaced in several changes, or that was cut off. The next generation is written last, and ends it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unfinished: bool,
 }
 
 /// Nodes stay away for fewer restores than that, and for fewer forced quorums.
@@ -90,6 +93,8 @@ fn unversioned_digest(view: &View) -> u64 {
 /// Why a service's configuration does not count for a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outdated {
+    /// See [`Generation::is_unfinished`].
+    Unfinished,
     MovedTo(String),
     /// The node has followed a later one.
     Older {
@@ -111,7 +116,13 @@ impl Generation {
             moved_to: None,
             restores: Vec::new(),
             forced: Vec::new(),
+            is_unfinished: false,
         }
+    }
+
+    /// What stands in its place while the records are being replaced.
+    pub fn unfinished(self) -> Generation {
+        Generation { is_unfinished: true, ..self }
     }
 
     /// Nodes that were away during the restores and forced quorums of `earlier` have to ask here too.
@@ -161,6 +172,9 @@ impl Generation {
 
     /// `noted`: what the node has followed last, of this pool.
     pub fn outdated(&self, noted: Option<GenerationId>) -> Option<Outdated> {
+        if self.is_unfinished {
+            return Some(Outdated::Unfinished);
+        }
         if let Some(url) = &self.moved_to {
             return Some(Outdated::MovedTo(url.clone()));
         }

@@ -2,6 +2,7 @@
 
 use super::edit::Edit;
 use super::live::{CommitError, Store};
+use super::transfer::generation;
 use super::view_builder::VersionedView;
 use coord_api::{ErrorKind, Key};
 use std::collections::HashSet;
@@ -12,7 +13,8 @@ const EDITS_AT_ONCE: usize = 20;
 
 impl Store {
     /// The first change is guarded by `versioned`, each other one by what the one before it has made, as long as nobody else has
-    /// changed the volumes, snapshots or options that are still to be written.
+    /// changed the volumes, snapshots or options that are still to be written. If the edits end one generation with another, the
+    /// service says from the first change to the last that it is unfinished.
     ///
     /// # Errors
     /// As of [`Store::commit`]; the changes before it stay.
@@ -24,9 +26,16 @@ impl Store {
     ) -> Result<(), CommitError> {
         let (mut left, mut at_once) = (edits, EDITS_AT_ONCE);
         let planned = versioned.clone();
+        let has_begun = planned.versions.contains_key(&planned.pool.global());
+        let is_generation = |edit: &Edit| matches!(edit, Edit::PutGeneration(_));
         while !left.is_empty() {
             let (some, rest) = left.split_at(at_once.min(left.len()));
-            match self.commit(&versioned, some).await {
+            let mut part = some.to_vec();
+            if left.len() == edits.len() && rest.iter().any(is_generation) && has_begun {
+                let there = generation(&**self.coordinator(), versioned.pool).await;
+                part.push(Edit::PutGeneration(there.map_err(CommitError::Refused)?.unfinished()));
+            }
+            match self.commit(&versioned, &part).await {
                 Ok(revision) => {
                     let newer = self.followed_to(revision, patience).await;
                     versioned = newer.ok_or(CommitError::Refused(ErrorKind::Timeout.into()))?;
@@ -75,7 +84,7 @@ fn is_too_much(error: &coord_api::Error) -> bool {
 mod tests {
     use super::*;
     use crate::model::{LimitKind, QuotaLimit};
-    use crate::store::{Pool, View};
+    use crate::store::{Generation, Pool, View};
     use crate::supervise::sample;
     use coord_api::Revision;
     use coord_api::mem::Mem;
@@ -91,6 +100,27 @@ mod tests {
         store.commit(&planned, &edits[EDITS_AT_ONCE..]).await.unwrap();
         let late = store.commit_in_parts(planned, &edits, patience).await;
         assert!(matches!(late, Err(CommitError::Conflict)), "{late:?}");
+    }
+
+    #[tokio::test]
+    async fn a_generation_that_is_written_in_parts_is_unfinished_until_the_last_one() {
+        let (pool, patience) = (Pool(Uuid::from_u128(1)), Duration::from_secs(20));
+        let store = Store::open(Mem::new().connect("a"), pool, View::alone(sample::ME));
+        let followed = async |revision| store.followed_to(revision, patience).await.unwrap();
+        let there = async || generation(&**store.coordinator(), pool).await.unwrap();
+        let empty = followed(Revision(0)).await;
+        let global = Edit::PutGlobal((*empty.view.global).clone());
+        let planned = followed(store.commit(&empty, &[global]).await.unwrap()).await;
+        let edit = |n: usize| Edit::PutVolume(Box::new(sample::volume(&format!("v{n}"), &[])));
+        let next = Generation::after(None);
+        let mut edits: Vec<Edit> = (0..=EDITS_AT_ONCE).map(edit).collect();
+        edits.push(Edit::PutGeneration(next.clone()));
+        // It cuts them off after the first part.
+        store.commit(&planned, &[edit(EDITS_AT_ONCE)]).await.unwrap();
+        store.commit_in_parts(planned, &edits, patience).await.unwrap_err();
+        assert_eq!(there().await, Generation::default().unfinished());
+        store.commit_in_parts(followed(Revision(0)).await, &edits, patience).await.unwrap();
+        assert_eq!(there().await, next);
     }
 
     #[tokio::test]

@@ -112,6 +112,24 @@ impl Records {
         Records { pool, values: found.entries.iter().map(value).collect() }
     }
 
+    /// Says in the store that its configuration does not count until the next generation is written, if [`Records::write`] would change
+    /// any record there.
+    ///
+    /// # Errors
+    /// [`TransferError`]; `Differs` before anything is written.
+    pub async fn announce(
+        &self,
+        store: &dyn Coordinator,
+        replace: bool,
+    ) -> Result<(), TransferError> {
+        if self.changes(&records_of(store, self.pool).await?, replace)?.is_empty() {
+            return Ok(());
+        }
+        store.ensure_space(&CONFIG, SpaceKind::Persistent).await?;
+        let there = generation(store, self.pool).await?;
+        Ok(set_generation(store, self.pool, &there.unfinished()).await?)
+    }
+
     /// Makes the store's records of the pool equal to these; says how many it changed. What is
     /// equal already is left alone, so an attempt that broke off may be repeated.
     ///

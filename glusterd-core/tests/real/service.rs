@@ -27,6 +27,13 @@ pub const ETCD: Service = Service {
           --advertise-client-urls http://127.0.0.1:2379 --listen-peer-urls http://127.0.0.1:2380",
 };
 
+/// It refuses a change of more than 200 kB.
+pub const ETCD_WITH_LIMIT: Service = Service {
+    run: "etcd --data-dir /run/etcd --listen-client-urls http://127.0.0.1:2379 --max-request-bytes 200000 \
+          --advertise-client-urls http://127.0.0.1:2379 --listen-peer-urls http://127.0.0.1:2380",
+    ..ETCD
+};
+
 /// With certificates in /run/tls.
 pub const ETCD_TLS: Service = Service {
     run: "etcd --data-dir /run/etcd --listen-client-urls https://127.0.0.1:2379 \

@@ -4,8 +4,9 @@ use super::field::{Backend, Field, Plan, SETTLE};
 use super::forming::bricks;
 use super::operators::finds;
 use super::sandbox::Sandbox;
-use super::service::ETCD;
+use super::service::{ETCD, ETCD_WITH_LIMIT};
 use super::writer::Writer;
+use serde_json::{Value, json};
 
 const NODES: [usize; 3] = [1, 2, 3];
 
@@ -194,6 +195,53 @@ fn the_earlier_state_counts_on_all_nodes_if_that_is_the_answer() {
     field.until("that node is alone", SETTLE, |field| {
         field.must(3, "peer status").contains("Peers: 0")
     });
+}
+
+/// The backup gets a last record that etcd refuses, so the restore ends after the volume is written.
+#[test]
+fn a_restore_that_is_cut_off_takes_nothing_back_in_silence() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let (writer, ran) = (Writer::begin(&field.client), bricks(&field));
+    let (node, center) = (field.node(1), field.center.as_ref().unwrap());
+    let url = ETCD.url_at(&field.service_address());
+    assert_eq!(node.sh(&format!("glusterd coordinator dump {url} /run/dump")).exit, 0);
+    let mut dump: Value = serde_json::from_str(&node.sh("cat /run/dump").out).unwrap();
+    let key = format!("{}.zzz", dump["pool"].as_str().unwrap());
+    dump["records"].as_array_mut().unwrap().push(json!({"key": key, "value": "x".repeat(400_000)}));
+    std::fs::write(node.path("/run/too-large"), dump.to_string()).unwrap();
+    node.end("TERM");
+    field.must(2, "volume set all cluster.server-quorum-ratio 60%");
+    [2, 3].iter().for_each(|node| field.node(*node).end("TERM"));
+    ETCD.kill(center);
+    ETCD_WITH_LIMIT.start_at(center, &field.service_address());
+    let restore = |file| node.sh(&format!("glusterd coordinator restore --replace {file} {url}"));
+    assert_ne!(restore("/run/too-large").exit, 0);
+
+    let is_asked = |node: usize, why: &str| {
+        field.until(why, SETTLE, |field| field.node(node).sh("glusterd health").out.contains(why));
+    };
+    let has_kept_the_ratio = |node: usize| {
+        assert!(field.must(node, "volume get all cluster.server-quorum-ratio").contains("60"));
+    };
+    field.each(&[1, 2], |node| field.start(node));
+    [1, 2].iter().for_each(|node| is_asked(*node, "has not finished"));
+    has_kept_the_ratio(2);
+    // The node that has missed the change cannot decide on it.
+    assert_eq!(node.sh("glusterd coordinator keep service --yes").out, "Done.\n");
+    is_asked(2, "had missed changes");
+    has_kept_the_ratio(2);
+    assert_eq!(field.node(2).sh("glusterd coordinator keep files --yes").out, "Done.\n");
+    field.start(3);
+    for node in NODES {
+        let set = format!("volume set v user.mark {node}");
+        field.until(&set, SETTLE, |field| field.gluster(node, &set).exit == 0);
+        has_kept_the_ratio(node);
+    }
+    assert_eq!(bricks(&field), ran);
+    writer.end(&field.client);
 }
 
 #[test]

@@ -289,6 +289,10 @@ impl Field {
         }
     }
 
+    pub fn service_address(&self) -> String {
+        address(CENTER)
+    }
+
     /// Kills the service, runs the script on its machine, and starts it again.
     pub fn with_service_stopped(&self, script: &str) {
         let (service, center) = self.plan.backend.service().zip(self.center.as_ref()).unwrap();
