@@ -224,7 +224,7 @@ impl SnapshotDriver for Btrfs {
             let rest = option.strip_prefix("subvol=/").and_then(|path| path.strip_prefix(name));
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         };
-        if let Some(line) = find_mount(host, |line| line.options.split(',').any(is_part)).await {
+        if let Some(line) = find_mount(host, |line| line.options.split(',').any(is_part)).await? {
             return Err(format!("the subvolume {name} is mounted at {}", line.dir));
         }
         at_top(host, what, async |top| delete(host, &format!("{top}/{name}")).await).await
@@ -291,8 +291,9 @@ mod tests {
     }
 
     /// A machine on which every program succeeds, and no disk has the subvolume.
-    fn machine() -> FakeHost {
+    async fn machine() -> FakeHost {
         let host = FakeHost::new(1);
+        host.write("/proc/self/mounts", b"").await.unwrap();
         for folder in ["/run", "/run/gluster", BTRFS_MOUNTS] {
             host.fs.mkdir(folder, 0o755).unwrap();
         }
@@ -302,7 +303,7 @@ mod tests {
     /// Whoever is through first would unmount it under the other one, which then finds nothing.
     #[tokio::test]
     async fn each_call_mounts_the_top_for_itself() {
-        let (host, mount) = (machine(), of("rw,subvol=/ab_0"));
+        let (host, mount) = (machine().await, of("rw,subvol=/ab_0"));
         let folder = async |top: &str| Ok(top.to_owned());
         let (a, b) = tokio::join!(at_top(&host, &mount, folder), at_top(&host, &mount, folder));
         assert_ne!(a.unwrap(), b.unwrap());
@@ -311,9 +312,11 @@ mod tests {
 
     #[tokio::test]
     async fn only_what_is_seen_to_be_missing_is_gone() {
-        let (host, mount) = (machine(), of("rw,subvol=/ab_0"));
+        let (host, mount) = (machine().await, of("rw,subvol=/ab_0"));
         assert_eq!(Btrfs.remove(&host, &mount).await, Ok(()));
         host.set_faults(Faults { next_exits: [32].into(), ..Faults::default() });
         assert!(Btrfs.remove(&host, &mount).await.is_err());
+        host.unlink("/proc/self/mounts").await.unwrap();
+        assert!(Btrfs.remove(&host, &mount).await.is_err(), "it may be mounted");
     }
 }

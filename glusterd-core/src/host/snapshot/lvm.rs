@@ -122,7 +122,7 @@ impl SnapshotDriver for ThinLvm {
             return Err(NO_PROGRAMS.to_owned());
         }
         let Some(group) = group_of_thin(host, &mounted.device).await else { return Ok(None) };
-        if let Some(folder) = bound_folder(host, &mounted.dir).await {
+        if let Some(folder) = bound_folder(host, &mounted.dir).await? {
             return Err(format!(
                 "{path} lies in a bind mount of the folder {folder} of {}, and a snapshot would have its files in another place. \
                  While the volume is stopped, put a symbolic link to that folder in the place of {}",

@@ -17,29 +17,31 @@ const UNMOUNT_PAUSE: Duration = Duration::from_millis(100);
 const PROGRAM_BOUND: Duration = Duration::from_secs(60);
 const OUTPUT_BYTES_MAX: u64 = 4 << 20;
 
-async fn table(host: &dyn Host) -> String {
-    let bytes = host.read(TABLE, TABLE_BYTES_MAX).await;
-    let bytes = bytes.inspect_err(|error| tracing::warn!(%error, "{TABLE} cannot be read"));
-    String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned()
+/// A table that cannot be read is no proof that nothing is mounted.
+async fn read_table(host: &dyn Host, path: &str) -> Result<String, String> {
+    let bytes = host.read(path, TABLE_BYTES_MAX).await;
+    let bytes = bytes.map_err(|error| format!("{path} cannot be read: {error}"))?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// The mount that a path without links lies in.
 pub(super) async fn mount_of_path(host: &dyn Host, path: &str) -> Option<MountLine> {
-    mount_over(&table(host).await, path)
+    let table = read_table(host, TABLE).await.inspect_err(|why| tracing::warn!("{why}"));
+    mount_over(&table.ok()?, path)
 }
 
 /// The first mount of the machine for which `is_wanted` holds.
 pub(super) async fn find_mount(
     host: &dyn Host,
     is_wanted: impl Fn(&MountLine) -> bool,
-) -> Option<MountLine> {
-    lines(&table(host).await).find(is_wanted)
+) -> Result<Option<MountLine>, String> {
+    Ok(lines(&read_table(host, TABLE).await?).find(is_wanted))
 }
 
 /// The folder of a file system that is mounted at `dir`, if that is not its top.
-pub(super) async fn bound_folder(host: &dyn Host, dir: &str) -> Option<String> {
-    let info = host.read("/proc/self/mountinfo", TABLE_BYTES_MAX).await.ok()?;
-    mounted_folder(&String::from_utf8_lossy(&info), dir).filter(|folder| folder != "/")
+pub(super) async fn bound_folder(host: &dyn Host, dir: &str) -> Result<Option<String>, String> {
+    let info = read_table(host, "/proc/self/mountinfo").await?;
+    Ok(mounted_folder(&info, dir).filter(|folder| folder != "/"))
 }
 
 /// Mounted there already is fine. Programs and devices in a snapshot are of use to nobody: a brick only stores them.
@@ -49,7 +51,7 @@ pub(super) async fn mount(
     options: &str,
     folder: &str,
 ) -> Result<(), String> {
-    if mount_of(&table(host).await, folder).is_some() {
+    if mount_of(&read_table(host, TABLE).await?, folder).is_some() {
         return Ok(());
     }
     host.make_dirs(folder).await.map_err(|error| format!("{folder}: {error}"))?;
@@ -81,7 +83,7 @@ pub(super) async fn mount_hidden(
 /// Not mounted is fine. What somebody holds on to goes out of sight, and ends with its last user.
 pub(super) async fn unmount(host: &dyn Host, folder: &str) -> Result<(), String> {
     for _ in 0..UNMOUNT_TRIES {
-        if mount_of(&table(host).await, folder).is_none() {
+        if mount_of(&read_table(host, TABLE).await?, folder).is_none() {
             return Ok(());
         }
         let ended = host.run(&Command::new("/bin/umount").arg(folder), MOUNT_BOUND).await;
@@ -124,6 +126,7 @@ mod tests {
     #[tokio::test]
     async fn a_hidden_mount_is_of_use_to_the_daemon_alone() {
         let host = FakeHost::new(1);
+        host.write(TABLE, b"").await.unwrap();
         let what = BrickMount {
             driver: "btrfs".into(),
             device: "/dev/x".into(),
