@@ -9,9 +9,9 @@ use super::replication::session;
 use super::text::{OP_REBALANCE, OP_REMOVE_BRICK, OWN_ID, SNAPSHOT_KEYS, logical_volume};
 use crate::model::{
     Brick, BrickMount, Counts, Credentials, DefragStatus, Global, Kind, Layout, NodeId,
-    OP_VERSION_MAX, OP_VERSION_MIN, OptionList, Peer, PeerState, Progress, SnapshotName,
-    SnapshotOf, Status, Task, TaskKind, ThinArbiter, Transport, Volume, VolumeId, VolumeName,
-    VolumeSnapshot, ZFS,
+    OP_VERSION_MAX, OP_VERSION_MIN, OptionList, Peer, PeerState, Progress, SNAPSHOT_MOUNTS,
+    SnapshotName, SnapshotOf, Status, Task, TaskKind, ThinArbiter, Transport, Volume, VolumeId,
+    VolumeName, VolumeSnapshot, ZFS,
 };
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::str::FromStr;
@@ -190,6 +190,13 @@ fn uuid_or_nil(lines: &mut Lines<'_>, key: &str) -> Result<Uuid, ParseError> {
     Uuid::try_parse(text).map_err(|_| bad(key, text, "not a uuid"))
 }
 
+/// What follows `ID/brickN` in the path of a brick that came out of a snapshot. For volumes from before GlusterFS 3.6 only the brick's own
+/// node has that noted.
+fn below_own_mount(path: &str) -> Option<&str> {
+    let inside = path.strip_prefix(SNAPSHOT_MOUNTS)?;
+    inside.match_indices('/').nth(2).map(|(at, _)| &inside[at..])
+}
+
 /// One of `bricks/*`.
 ///
 /// # Errors
@@ -197,7 +204,8 @@ fn uuid_or_nil(lines: &mut Lines<'_>, key: &str) -> Result<Uuid, ParseError> {
 pub fn brick(text: &str) -> Result<Brick, ParseError> {
     let mut lines = Lines::of(text)?;
     let path = lines.need("path")?.to_owned();
-    let mount_dir = lines.take("mount_dir").unwrap_or_default().to_owned();
+    let noted = lines.take("mount_dir").filter(|noted| !noted.is_empty());
+    let mount_dir = noted.or_else(|| below_own_mount(&path)).unwrap_or_default().to_owned();
     Ok(Brick {
         node: lines.known("uuid", NodeId::parse)?,
         host: lines.need("hostname")?.to_owned(),
@@ -429,6 +437,8 @@ mod tests {
             (&*mount.driver, &*mount.device, &*mount.origin),
             ("lvm", "ab12_0", "/bricks/b")
         );
+        let of_other_node = brick(&BRICK.replace("mount_dir=/b\n", "")).unwrap();
+        assert_eq!(of_other_node.own_mount().unwrap().0, "/run/gluster/snaps/ab12/brick1");
         assert!(read.options.iter().eq([("user.mark", "1")]), "{:?}", read.options);
 
         let release = Release { major: 11, minor: 1, has_nfs_server: false };
