@@ -3,8 +3,8 @@
 
 use super::decision::risk_line;
 use super::reconcile::{
-    IDLE_BARRIER, Sides, Verdict, has_missed_limits, has_own_binding_option, judge, may_be_in_use,
-    taken_options, taken_volume,
+    IDLE_BARRIER, Sides, Verdict, has_missed_limits, has_other_session, has_own_binding_option,
+    judge, may_be_in_use, sessions_of_stock, taken_options, taken_volume,
 };
 use crate::boot::Side;
 use crate::mirror::{
@@ -111,12 +111,24 @@ impl Comparison<'_> {
             {
                 Verdict::Undecided
             }
+            Verdict::Keep if self.has_other_session(name, sides) => Verdict::Undecided,
             Verdict::Older if self.backups.volumes.contains(name) => Verdict::Older,
             // Stock's daemon counts on from the version of a backup.
             Verdict::Older if files.zip(there).is_some_and(|(a, b)| may_be_in_use(a, b)) => {
                 Verdict::Undecided
             }
             verdict => verdict,
+        })
+    }
+
+    fn has_other_session(&self, name: &VolumeName, sides: Sides) -> bool {
+        let view = &self.versioned.view;
+        // Another node with the same changes has come first.
+        let is_taken = sides.taken.map(|it| it.digest) == sides.now.map(|it| it.digest);
+        let changed = self.beside.get(name).filter(|_| !is_taken).map(|it| it.sessions.clone());
+        let both = self.files.volumes.get(name).zip(view.volumes.get(name));
+        both.filter(|(files, there)| files.id == there.id).is_some_and(|(files, there)| {
+            has_other_session(files, there, view.me, &changed.unwrap_or_default())
         })
     }
 
@@ -248,14 +260,14 @@ impl Comparison<'_> {
 
     fn differences(&self, name: &VolumeName) -> String {
         let view = &self.versioned.view;
+        let (files, there) = (self.files.volumes.get(name), view.volumes.get(name));
+        let mut beside = self.beside.get(name).cloned().unwrap_or_default();
+        let of_stock = files.into_iter().flat_map(|files| sessions_of_stock(files, view.me));
+        beside.sessions.extend(of_stock.map(|session| session.number));
         let info = |volume: Option<&Arc<Volume>>| match volume {
-            Some(volume) => {
-                let beside = self.beside.get(name).map(|it| it.text(volume)).unwrap_or_default();
-                text::info(volume, view.op_version()) + &beside
-            }
+            Some(volume) => text::info(volume, view.op_version()) + &beside.text(volume),
             None => "(there is none)\n".to_owned(),
         };
-        let (files, there) = (self.files.volumes.get(name), view.volumes.get(name));
         let risks = files.map(|files| match there {
             Some(there) => risks(files, there),
             None => risk_of_deletion(files),

@@ -4,8 +4,12 @@
 //! coordination service says; and beside them the state of the files that the pool has taken over
 //! last, as its nodes come one after the other with the same files. See docs/decisions/0070.
 
-use crate::model::{DefragStatus, FileState, Global, OptionList, QuotaList, Status, Volume};
+use crate::model::{
+    DefragStatus, FileState, Global, NodeId, OptionList, QuotaList, ReplicationSession, Status,
+    Volume,
+};
 use crate::options::{is_bound_to_data, is_own_key};
+use std::collections::BTreeSet;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -74,6 +78,26 @@ fn is_contained(now: FileState, was: Option<FileState>, taken: Option<FileState>
     let Some(taken) = taken.filter(|taken| taken.id == now.id) else { return false };
     let has_seen_it = was.is_some_and(|was| was.id == taken.id && was.version >= taken.version);
     taken.digest == now.digest || (!has_seen_it && now.version <= taken.version)
+}
+
+/// The sessions in the `files` of the node `me` that only stock's daemon has written. They count where the volume has bricks.
+pub fn sessions_of_stock(files: &Volume, me: NodeId) -> impl Iterator<Item = &ReplicationSession> {
+    let has_bricks = files.local_bricks(me).next().is_some();
+    files.sessions.iter().filter(move |session| has_bricks && session.may_be_incomplete)
+}
+
+/// Whether stock's daemon has left a session in `files` otherwise than it is `there`. No version says which of them is the later one.
+/// `changed`: the numbers of those that it has changed since this daemon wrote them.
+pub fn has_other_session(
+    files: &Volume,
+    there: &Volume,
+    me: NodeId,
+    changed: &BTreeSet<u32>,
+) -> bool {
+    let known = |own: &ReplicationSession| there.sessions.iter().find(|it| it.is_same_session(own));
+    let mut changed = files.sessions.iter().filter(|own| changed.contains(&own.number));
+    sessions_of_stock(files, me).any(|own| known(own).is_some_and(|it| own.contradicts(it)))
+        || changed.any(|own| known(own).is_some_and(|it| own.summary() != it.summary()))
 }
 
 /// A volume's first snapshot leaves the barrier's option behind, switched off.
@@ -182,6 +206,34 @@ mod tests {
             Sides { was: state(was), now: state(now), there: state(there), taken: state(taken) };
         let is_deleted = |of: FileState| state(deleted).is_some_and(|gone| gone.id == of.id);
         assert_eq!(judge(sides, is_deleted), want, "{was} {now} {there} {taken} {deleted}");
+    }
+
+    #[test]
+    fn a_session_that_stock_has_left_otherwise_is_asked_about() {
+        use crate::model::ReplicationState::{Created, Started, Stopped};
+        use crate::supervise::sample;
+        let with = |state, deletes: Option<&str>, may_be_incomplete| {
+            let mut session =
+                ReplicationSession { state, may_be_incomplete, ..sample::session("far::sv") };
+            session.set("ignore-deletes", deletes);
+            Volume { sessions: vec![session], ..sample::volume("v", &["/b"]) }
+        };
+        let (none, first) = (BTreeSet::new(), BTreeSet::from([1]));
+        let running = with(Started, Some("true"), true);
+        for (there, is_asked) in [
+            (with(Started, Some("true"), true), false),
+            (with(Created, None, true), false),
+            (with(Stopped, Some("true"), true), true),
+            (with(Started, Some("false"), true), true),
+            (with(Created, None, false), true),
+        ] {
+            assert_eq!(has_other_session(&running, &there, sample::ME, &none), is_asked);
+            assert!(!has_other_session(&running, &there, sample::OTHER, &none));
+        }
+        // After a time with stock's daemon, and a node without bricks that has come back first.
+        let (stopped, there) = (with(Stopped, None, false), with(Started, None, false));
+        assert!(has_other_session(&stopped, &there, sample::ME, &first));
+        assert!(!has_other_session(&stopped, &there, sample::ME, &none));
     }
 
     #[test]

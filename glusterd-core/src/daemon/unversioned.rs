@@ -1,11 +1,11 @@
-//! What changes in a node's files without a new version: tasks, the list of quota limits, the file systems of its bricks, and the
-//! names of peers.
+//! What changes in a node's files without a new version: tasks, the list of quota limits, replication sessions, the file systems of its bricks,
+//! and the names of peers.
 //!
 //! Pure. Stock's daemon notes on each node how a task stands there, and nothing of the other nodes; a node that was off has neither the task
 //! nor the limits. So no node's files speak for the pool, and every node adds what its own say: a removal that is through
 //! on one node may have left files on another.
 
-use super::reconcile::has_missed_limits;
+use super::reconcile::{has_missed_limits, sessions_of_stock};
 use crate::mirror::names_digest;
 use crate::model::{Brick, DefragStatus, NodeId, Peer, Task, TaskKind, Volume, VolumeName};
 use crate::store::{Edit, View};
@@ -69,6 +69,10 @@ impl FoundAtStart<'_> {
                 true => after.quota = own.quota.clone(),
                 false => own.quota.limits.iter().for_each(|limit| after.quota.add(*limit)),
             }
+        }
+        for own in sessions_of_stock(own, there.me) {
+            let same = after.sessions.iter_mut().filter(|known| known.is_same_session(own));
+            same.for_each(|known| known.complete_from(own));
         }
         // Bricks without one count as sharing a file system, and report only a part of its size.
         for brick in after.bricks.iter_mut().filter(|it| it.node == there.me && it.fsid == 0) {

@@ -41,13 +41,12 @@ impl ChangedBesideInfo {
     /// The sessions of a volume that is taken over from the files: of those that nobody has changed there the service knows more.
     pub fn keep_sessions(&self, taken: &mut Volume, there: &Volume) {
         for session in &mut taken.sessions {
-            let same = |known: &&ReplicationSession| {
-                known.number == session.number && known.secondary == session.secondary
-            };
-            let Some(known) = there.sessions.iter().find(same) else { continue };
+            let known = there.sessions.iter().find(|known| known.is_same_session(session));
+            let Some(known) = known else { continue };
             if self.unchanged.contains(&session.number) {
                 session.clone_from(known);
             } else {
+                session.complete_from(known);
                 session.starts = known.starts + 1;
             }
         }

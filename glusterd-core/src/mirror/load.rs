@@ -99,7 +99,7 @@ impl Mirror {
             let dir = self.folder(&name);
             match report.note(&dir, load_volume(&dir, &name)) {
                 Some((mut volume, mut state)) => {
-                    let mut changed = self.load_sessions(&mut volume);
+                    let mut changed = self.load_sessions(&mut volume, me);
                     changed.quota = note.has_other_quota(&volume);
                     state.digest ^= changed.digest(&volume);
                     beside.insert(name.clone(), changed);

@@ -11,11 +11,14 @@ use super::tree::Mirror;
 use crate::model::{
     NodeId, ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeId,
 };
+use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::Path;
 
 /// Written by the monitor as well, and never chosen: it follows from the ids of both volumes.
 const TIME_ATTRIBUTE: &str = "stime-xattr-prefix";
+/// The same for the number of the volume's sets. With 1, the default, a rename replaces files of the secondary without a look at the primary.
+const SET_COUNT: &str = "primary-distribution-count";
 
 /// Reads what `secondaryN` says in `info`: `NODE:ssh://[USER@]HOST::VOLUME:ID`. Releases before 3.8 wrote no id.
 pub(super) fn session(number: u32, text: &str) -> Option<ReplicationSession> {
@@ -31,6 +34,7 @@ pub(super) fn session(number: u32, text: &str) -> Option<ReplicationSession> {
         state: ReplicationState::Created,
         starts: 0,
         settings: Vec::new(),
+        may_be_incomplete: false,
     })
 }
 
@@ -41,17 +45,37 @@ pub fn conf(volume: &Volume, session: &ReplicationSession) -> String {
         return String::new();
     }
     let mut text = "[vars]\n".to_owned();
-    for (name, value) in &session.settings {
+    // Former builds have taken it for a setting.
+    for (name, value) in session.settings.iter().filter(|(name, _)| name != SET_COUNT) {
         let _ = writeln!(text, "{name} = {value}");
     }
     if let Some(attribute) = attribute {
         let _ = writeln!(text, "{TIME_ATTRIBUTE} = {attribute}");
+        let sets = volume.layout.subvolumes(volume.bricks.len());
+        if sets > 1 {
+            let _ = writeln!(text, "{SET_COUNT} = {sets}");
+        }
     }
     text + "\n"
 }
 
 /// What was chosen, in a `gsyncd.conf`.
 pub fn settings(conf: &str) -> Vec<(String, String)> {
+    lines_of(conf).filter(|(name, _)| name != SET_COUNT).collect()
+}
+
+/// Whether two `gsyncd.conf` have workers do the same.
+pub fn is_same_conf(one: &str, other: &str) -> bool {
+    let lines = |conf| {
+        let differs_from_default =
+            |(name, value): &(String, String)| name != SET_COUNT || value != "1";
+        lines_of(conf).filter(differs_from_default).collect::<BTreeSet<_>>()
+    };
+    lines(one) == lines(other)
+}
+
+/// Names and values, without that of the time attribute.
+fn lines_of(conf: &str) -> impl Iterator<Item = (String, String)> {
     let pair = |line: &str| {
         let (name, value) = line.split_once(['=', ':'])?;
         Some((name.trim().to_owned(), value.trim().to_owned()))
@@ -60,7 +84,7 @@ pub fn settings(conf: &str) -> Vec<(String, String)> {
     let lines = in_section.take_while(|line| !line.starts_with('['));
     let is_setting = |line: &&str| !line.starts_with(['#', ';', ' ', '\t']);
     let pairs = lines.filter(is_setting).filter_map(pair);
-    pairs.filter(|(name, _)| !name.is_empty() && name != TIME_ATTRIBUTE).collect()
+    pairs.filter(|(name, _)| !name.is_empty() && name != TIME_ATTRIBUTE)
 }
 
 /// The note of what this daemon has written last of a session. The monitor works in its folder, and stock's tools remove that.
@@ -87,8 +111,9 @@ pub fn as_files_say(
 
 impl Mirror {
     /// State and settings, as the files beside `info` have them; returns which of them others have changed.
-    pub(super) fn load_sessions(&self, volume: &mut Volume) -> ChangedBesideInfo {
+    pub(super) fn load_sessions(&self, volume: &mut Volume, me: NodeId) -> ChangedBesideInfo {
         let mut changed = ChangedBesideInfo::default();
+        let has_bricks = volume.local_bricks(me).next().is_some();
         let work = self.workdir();
         let notes: Vec<String> =
             volume.sessions.iter().map(|session| note_path(&work, volume, session)).collect();
@@ -98,18 +123,27 @@ impl Mirror {
             let read = |name: &str| disk::read(&folder.join(name)).unwrap_or_default();
             let (status, conf) = (read("monitor.status"), read("gsyncd.conf"));
             let found = as_files_say(session, &status, &conf);
-            session.settings = settings(&conf);
-            session.state = found.as_ref().map_or(ReplicationState::Stopped, |found| found.state);
-            session.starts = u64::from(session.state != ReplicationState::Created);
-            let Ok(note) = disk::read(Path::new(&note)) else { continue };
-            let is_noted = |found: &ReplicationSession| {
+            let note = disk::read(Path::new(&note)).ok();
+            let is_noted = found.as_ref().zip(note.as_ref()).is_some_and(|(found, note)| {
                 let digest = format!("{:016x}", digest(&session_text(found)));
                 note.lines().any(|line| line == digest)
+            });
+            session.settings = settings(&conf);
+            session.may_be_incomplete = !is_noted && (note.is_none() || !has_bricks);
+            session.state = match &found {
+                Some(found) if is_noted || has_bricks => found.state,
+                // Stock's daemon notes no start where the volume has no bricks, nor on a node that has joined later.
+                _ if session.may_be_incomplete => ReplicationState::Created,
+                _ => ReplicationState::Stopped,
             };
+            session.starts = u64::from(session.state != ReplicationState::Created);
+            if note.is_none() {
+                continue;
+            }
             // A power cut may have emptied the settings.
-            match found.filter(|found| !conf.is_empty() || is_noted(found)) {
-                Some(found) if !is_noted(&found) => changed.sessions.insert(session.number),
-                _ => changed.unchanged.insert(session.number),
+            match found.is_some() && !is_noted && has_bricks && !conf.is_empty() {
+                true => changed.sessions.insert(session.number),
+                false => changed.unchanged.insert(session.number),
             };
         }
         changed
@@ -146,6 +180,43 @@ mod tests {
     }
 
     #[test]
+    fn the_number_of_sets_is_kept_and_is_no_setting() {
+        let session = ReplicationSession { starts: 1, ..sample::session("node3::sv") };
+        let layout = crate::model::Layout::DISTRIBUTE;
+        let of = |bricks| conf(&Volume { layout, ..sample::volume("v", bricks) }, &session);
+        let (one, two) = (of(&["/a"]), of(&["/a", "/b"]));
+        assert!(two.contains("primary-distribution-count = 2\n"), "{two}");
+        assert_eq!(settings(&two), []);
+        assert!(!is_same_conf(&one, &two));
+        assert!(is_same_conf(&one, &two.replace("count = 2", "count = 1")));
+    }
+
+    /// Stock's daemon has noted the stop there, and not the start after it.
+    #[test]
+    fn a_node_without_bricks_does_not_know_how_stock_has_left_a_session() {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = dir.path().join("geo-replication/v_node3_sv");
+        std::fs::create_dir_all(&folder).unwrap();
+        std::fs::write(folder.join("monitor.status"), "Stopped").unwrap();
+        std::fs::write(folder.join("gsyncd.conf"), "[vars]\nsync-jobs = 5\n\n").unwrap();
+        let mut volume = sample::volume("v", &["/b"]);
+        volume.sessions.push(sample::session("node3::sv"));
+        let (mirror, other) = (Mirror::new(dir.path(), None), NodeId::fresh());
+        mirror.load_sessions(&mut volume, other);
+        let mut session = volume.sessions[0].clone();
+        let mut running =
+            ReplicationSession { state: ReplicationState::Started, ..sample::session("node3::sv") };
+        running.set("ignore-deletes", Some("true"));
+        session.complete_from(&running);
+        assert_eq!((session.state, session.settings.len()), (ReplicationState::Started, 2));
+
+        let noted = note_path(&mirror.workdir(), &volume, &running);
+        std::fs::create_dir_all(Path::new(&noted).parent().unwrap()).unwrap();
+        std::fs::write(noted, note(&running, &running)).unwrap();
+        assert!(mirror.load_sessions(&mut volume, other).unchanged.contains(&1));
+    }
+
+    #[test]
     fn sessions_are_in_the_volumes_info() {
         let session = sample::session("geo@node3::sv");
         let text = session.info_text();
@@ -167,7 +238,7 @@ mod tests {
         let mut volume = sample::volume("v", &["/b"]);
         volume.sessions.push(sample::session("node3::sv"));
         let mirror = Mirror::new(dir.path(), None);
-        let load = |volume: &mut Volume| mirror.load_sessions(volume);
+        let load = |volume: &mut Volume| mirror.load_sessions(volume, sample::ME);
         assert_eq!(load(&mut volume), ChangedBesideInfo::default(), "nobody has noted anything");
         let session = &volume.sessions[0];
         assert_eq!((session.state, session.starts), (ReplicationState::Started, 1));

@@ -128,9 +128,44 @@ pub struct ReplicationSession {
     /// What differs from the installed defaults, by names with `-`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<(String, String)>,
+    /// It comes from one node's files of stock's daemon. That daemon keeps the state only on nodes with bricks, and gives
+    /// nothing of it to nodes that are off or join later.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_be_incomplete: bool,
 }
 
 impl ReplicationSession {
+    /// Adds the state and the settings that it lacks and another node has for it, if it may be incomplete.
+    pub fn complete_from(&mut self, other: &ReplicationSession) {
+        if !self.may_be_incomplete {
+            return;
+        }
+        if self.state == ReplicationState::Created {
+            self.state = other.state;
+            self.starts = self.starts.max(other.starts);
+        }
+        for (name, value) in &other.settings {
+            if self.setting(name).is_none() {
+                self.set(name, Some(value));
+            }
+        }
+    }
+
+    /// Whether it has a state or a setting that `known` has otherwise, also after [`ReplicationSession::complete_from`].
+    pub fn contradicts(&self, known: &ReplicationSession) -> bool {
+        let mut known = known.clone();
+        known.complete_from(self);
+        // Each node reads its own clock for it.
+        let mut settings = self.settings.iter().filter(|(name, _)| name != "checkpoint");
+        ![ReplicationState::Created, known.state].contains(&self.state)
+            || settings.any(|(name, value)| known.setting(name) != Some(value))
+    }
+
+    /// Whether both are records of one session.
+    pub fn is_same_session(&self, other: &ReplicationSession) -> bool {
+        self.number == other.number && self.secondary == other.secondary
+    }
+
     /// Secondary, state and settings in one line, which is the same on every node.
     pub fn summary(&self) -> String {
         let settings: BTreeSet<&(String, String)> = self.settings.iter().collect();

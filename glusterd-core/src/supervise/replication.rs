@@ -19,7 +19,8 @@ const IS_WELL: Duration = Duration::from_secs(600);
 /// A monitor that the other site does not let in ends within this time after its start.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Settings that workers read while they run.
-const READ_WHILE_RUNNING: &[&str] = &["checkpoint", "log-rsync-performance"];
+const READ_WHILE_RUNNING: &[&str] =
+    &["checkpoint", "log-rsync-performance", "primary-distribution-count"];
 
 /// The volume, and the name of the session's folder.
 pub type SessionKey = (VolumeName, String);

@@ -10,7 +10,7 @@ use super::replication::{
 };
 use super::supervisor::Supervisor;
 use crate::host::{Dirs, Process, ProcessRef, Signal};
-use crate::mirror::replication::{as_files_say, conf, note, note_path, settings};
+use crate::mirror::replication::{as_files_say, conf, is_same_conf, note, note_path, settings};
 use crate::model::{ReplicationState, SecondaryVolume, VolumeName};
 use crate::store::View;
 use std::collections::btree_map::Entry;
@@ -256,13 +256,8 @@ impl Supervisor {
         let LocalSession { volume, session, .. } = local;
         let path = conf_file(self.host.dirs(), volume, session);
         let now = self.host.read(&path, FILE_BYTES_MAX).await;
-        let chosen = |text: &str| {
-            let mut all = settings(text);
-            all.sort();
-            all
-        };
         let text = conf(volume, session);
-        if now.is_ok_and(|now| chosen(&String::from_utf8_lossy(&now)) == chosen(&text)) {
+        if now.is_ok_and(|now| is_same_conf(&String::from_utf8_lossy(&now), &text)) {
             return Ok(());
         }
         self.make_folder(&local.folder(self.host.dirs())).await?;

@@ -72,6 +72,7 @@ pub fn session(secondary: &str) -> ReplicationSession {
         state: ReplicationState::Created,
         starts: 0,
         settings: Vec::new(),
+        may_be_incomplete: false,
     }
 }
 

@@ -123,6 +123,76 @@ fn files_arrive_and_what_fails_is_named() {
     assert_eq!(field.node(1).sh("ls /var/lib/glusterd/geo-replication | grep gv_").out, "");
 }
 
+/// The node that begins has joined after the session was made, so stock's daemon has given it no file of that.
+#[test]
+fn a_session_of_stock_goes_on_whichever_node_is_exchanged_first() {
+    let field = Field::new(Plan::of(Backend::Etcd, 3));
+    // Stock's daemon makes no session without the default settings that the sandbox spares it.
+    must(field.node(1), "umount /usr/lib/*/glusterfs/gsyncd");
+    for node in field.all() {
+        must(field.node(node), SSH);
+        must(field.node(node), "/usr/sbin/glusterd --pid-file=/run/glusterd.pid");
+    }
+    let key = field.node(1).read("/root/.ssh/id_ed25519.pub");
+    std::fs::write(field.node(2).path("/root/.ssh/authorized_keys"), key).unwrap();
+    field.must(2, "volume create sv node2:/srv/b/sv");
+    field.must(2, "volume start sv");
+    field.must(1, "volume create gv node1:/srv/b/a node1:/srv/b/b");
+    field.must(1, "volume start gv");
+    field.must(1, "system:: execute gsec_create");
+    field.must(1, &format!("{SESSION} create push-pem"));
+    field.until("the keys are there", SETTLE, |field| {
+        field.node(2).sh("grep -c ^command= /root/.ssh/authorized_keys").out == "2\n"
+    });
+    field.must(1, &format!("{SESSION} config ignore-deletes true"));
+    field.must(1, &format!("{SESSION} start"));
+    let conf = || field.node(1).read("/var/lib/glusterd/geo-replication/gv_node2_sv/gsyncd.conf");
+    let count = "primary-distribution-count = 2";
+    field.until("the monitor has counted the sets", SETTLE, |_| conf().contains(count));
+    field.must(1, "peer probe node3");
+    field.until("the volume is known", SETTLE, |field| {
+        field.connected(3) == 1 && field.gluster(3, "volume info gv").exit == 0
+    });
+    let monitors = || field.node(1).sh("pgrep -of '[g]syncd.py.*--monitor'").out;
+    let ran = monitors();
+    assert_ne!(ran, "");
+
+    for node in [3, 1] {
+        field.node(node).end("TERM");
+        field.start(node);
+        field.until("the files are taken over", SETTLE, |field| {
+            field.node(node).sh("grep -q generation /var/lib/glusterd/coordination/pool.info").exit
+                == 0
+        });
+    }
+    assert_eq!(field.must(3, &format!("{SESSION} config ignore-deletes")).trim(), "true");
+    field.must(3, &format!("{SESSION} config checkpoint now"));
+    field.until("the setting is written", SETTLE, |_| conf().contains("checkpoint"));
+    assert!(conf().contains("ignore-deletes = true") && conf().contains(count), "{}", conf());
+    assert_eq!(monitors(), ran);
+
+    // A failover under stock's daemon. The node without bricks comes back first, with the volume's next version.
+    for node in [1, 3] {
+        field.node(node).end("TERM");
+        must(field.node(node), "/usr/sbin/glusterd --pid-file=/run/glusterd.pid");
+    }
+    field.until("stock's are connected", SETTLE, |field| field.connected(1) == 1);
+    field.must(1, &format!("{SESSION} stop force"));
+    field.must(1, "volume set gv user.mark stock");
+    [1, 3].iter().for_each(|node| field.node(*node).end("TERM"));
+    field.start(3);
+    field.until("the node is ready", SETTLE, |field| {
+        field.gluster(3, "volume set all cluster.server-quorum-ratio 10%").exit == 0
+    });
+    field.start(1);
+    field.until("it is asked", SETTLE, |field| {
+        field.node(1).sh("glusterd coordinator keep").err.contains("node2::sv=Stopped")
+    });
+    assert_eq!(must(field.node(1), "glusterd coordinator keep files --yes"), "Done.\n");
+    assert!(field.must(1, &format!("{SESSION} status")).contains("Stopped"));
+    assert_eq!(monitors(), "");
+}
+
 #[test]
 fn a_session_is_run_by_the_api() {
     let field = two_sites();

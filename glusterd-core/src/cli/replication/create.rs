@@ -112,6 +112,7 @@ impl CreateSession {
                 state: ReplicationState::Created,
                 starts: 0,
                 settings: Vec::new(),
+                may_be_incomplete: false,
             };
             if self.port != SSH_PORT {
                 session.set("ssh-port", Some(&self.port.to_string()));
