@@ -64,6 +64,7 @@ impl DaemonParts {
             self.local.member_client.clone(),
             self.members.clone(),
             announced,
+            ttl,
         ));
         let announcement = Announcement {
             store: self.store.clone(),

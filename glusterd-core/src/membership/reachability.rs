@@ -35,19 +35,25 @@ const DIALS_MAX: usize = 64;
 /// stock's daemon 45 seconds to end bricks without quorum (upstream's `quorum-validation.t`).
 const EXCHANGE: Duration = Duration::from_secs(30);
 
+/// Too few members have to be in reach for a further session's time, and for this at most, before bricks end. With the usual session they end
+/// some 30 seconds after a cut: stock's daemon bears a switch that restarts in 20, and clients give a brick up after 42.
+const SILENCE_MAX: Duration = Duration::from_secs(10);
+
 /// Between questions to a member which node it is: pools have hundreds.
 const ASK_AGAIN: Duration = Duration::from_secs(20);
 /// Less than a question's time-outs: a daemon that is frozen takes connections and says nothing, while its bricks run on.
 const SPEECHLESS: Duration = Duration::from_secs(4);
 
-/// Runs until the store is closed.
+/// Runs until the store is closed. `ttl`: of the daemons' sessions.
 pub async fn track_reachable_peers(
     store: Arc<Store>,
     host: Arc<dyn Host>,
     member_client: Arc<dyn MemberClient>,
     members: Arc<Members>,
     announced: Arc<Announced>,
+    ttl: Duration,
 ) {
+    let silence = ttl.min(SILENCE_MAX);
     let ways = Ways { host, member_client, members };
     let mut session = announced.subscribe();
     let mut views = store.subscribe();
@@ -61,7 +67,7 @@ pub async fn track_reachable_peers(
         };
         let Some(has_session) = has_session else { return };
         if has_session {
-            count(&store, &ways, &mut counted, false).await;
+            count(&store, &ways, &mut counted, false, silence).await;
             let enough = views.wait_for(|versioned| !lacks_sessions(&versioned.view));
             if timeout(PAUSE, enough).await.is_ok() {
                 counted = Reached::default();
@@ -74,8 +80,16 @@ pub async fn track_reachable_peers(
         }
         tracing::warn!("no session with the coordination service: counting the members in reach");
         while session.borrow().is_none() && *health.borrow() != Health::Closed {
-            count(&store, &ways, &mut counted, true).await;
-            drop(timeout(PAUSE, session.wait_for(Option::is_some)).await);
+            let count_and_pause = async {
+                count(&store, &ways, &mut counted, true, silence).await;
+                tokio::time::sleep(PAUSE).await;
+            };
+            // Dials that were sent before the session came back tell of the outage, and would end bricks after it.
+            tokio::select! {
+                biased;
+                _ = session.wait_for(Option::is_some) => {}
+                () = count_and_pause => {}
+            }
         }
         let missed = store.stop_counting();
         tokio::select! {
@@ -91,7 +105,13 @@ fn lacks_sessions(view: &View) -> bool {
     !view.is_server_quorum(&view.alive) && view.under_server_quorum().next().is_some()
 }
 
-async fn count(store: &Store, ways: &Ways, counted: &mut Reached, are_all: bool) {
+async fn count(
+    store: &Store,
+    ways: &Ways,
+    counted: &mut Reached,
+    are_all: bool,
+    silence: Duration,
+) {
     let view = store.view();
     let dials: Vec<_> = view
         .others()
@@ -101,7 +121,9 @@ async fn count(store: &Store, ways: &Ways, counted: &mut Reached, are_all: bool)
     let (mut up, mut perhaps) = counted.count(&found, Instant::now());
     up.insert(view.me);
     perhaps.extend(&up);
-    let are_certain = view.is_server_quorum(&up) || !view.is_server_quorum(&perhaps);
+    let has_quorum = view.is_server_quorum(&up);
+    let has_lasted = counted.lacks_quorum_for(has_quorum, Instant::now()) >= silence;
+    let are_certain = has_quorum || (has_lasted && !view.is_server_quorum(&perhaps));
     store.count(ReachablePeers { up, are_certain, are_all, missed: BTreeSet::new() });
 }
 
@@ -201,10 +223,17 @@ impl Answerers {
 struct Reached {
     last: Option<BTreeSet<NodeId>>,
     refused_since: BTreeMap<NodeId, Instant>,
+    without_quorum_since: Option<Instant>,
     answerers: Arc<Answerers>,
 }
 
 impl Reached {
+    /// For how long all counts have been too low for server quorum, this one included.
+    fn lacks_quorum_for(&mut self, has_quorum: bool, now: Instant) -> Duration {
+        self.without_quorum_since = self.without_quorum_since.or(Some(now)).filter(|_| !has_quorum);
+        self.without_quorum_since.map_or(Duration::ZERO, |since| now - since)
+    }
+
     /// Who is up, and who may be about to be. One that was missed once is not gone yet. The first count
     /// is taken as it is.
     fn count(
@@ -328,7 +357,14 @@ mod tests {
             let client = Arc::new(Says(Ok(Some(OTHER)), Duration::ZERO));
             let (shared, session) = (store.clone(), announced.clone());
             let members = Arc::new(Members::new(store.clone(), host.clone()));
-            tokio::spawn(track_reachable_peers(shared, host.clone(), client, members, session));
+            tokio::spawn(track_reachable_peers(
+                shared,
+                host.clone(),
+                client,
+                members,
+                session,
+                SILENCE_MAX,
+            ));
             let check = async |after, freshness, has_quorum| {
                 sleep(after).await;
                 let view = store.view();

@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 
 use super::super::dice::{Random, setting};
 use super::super::field::{Backend, Field, Plan};
+use super::super::writer::Writer;
 
 const NODES: [usize; 3] = [1, 2, 3];
 const SESSION_TTL_S: u32 = 4;
-/// The session ends, the members are counted, the brick is told to end.
-const STOPPED_MAX: Duration = Duration::from_secs(20);
+/// The session ends, the members are counted twice, the brick is told to end.
+const STOPPED_MAX: Duration = Duration::from_secs(30);
 /// However soon the brick stops.
 const CUT: Duration = Duration::from_secs(20);
 const BACK_MAX: Duration = Duration::from_secs(15);
@@ -90,6 +91,24 @@ fn pain_15_quorum_stops_bricks_on_the_minority_alone() {
     println!("{cuts} cuts: stopped within {stopped_max:?}, back within {back_max:?}");
 }
 
+/// As when a switch restarts. Stock's daemon ends bricks after 19 seconds at the earliest.
+#[test]
+fn pain_15_a_short_silence_between_all_nodes_ends_no_brick() {
+    let field = Field::pool(Plan { session_ttl_s: 10, ..Plan::of(Backend::Local, 3) }, 3);
+    field.must(1, "volume create q replica 3 node{1,2,3}:/srv/b/q");
+    field.must(1, "volume set q cluster.server-quorum-type server");
+    field.must(1, "volume start q");
+    field.mount("q");
+    let writer = Writer::begin(&field.client);
+    let before = field.each(&NODES, |node| bricks(&field, node));
+    field.close_port(24007);
+    sleep(Duration::from_secs(18));
+    field.heal();
+    field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    assert_eq!(field.each(&NODES, |node| bricks(&field, node)), before, "{}", field.logs());
+    writer.end(&field.client);
+}
+
 /// All nodes lose the service, and not each other: nobody is a minority, also not who comes up then.
 #[test]
 fn pain_15_bricks_run_on_without_the_coordination_service() {
@@ -99,7 +118,7 @@ fn pain_15_bricks_run_on_without_the_coordination_service() {
     let cut = Instant::now();
     field.kill(2);
     field.start(2);
-    while cut.elapsed() < CUT + STOPPED_MAX {
+    while cut.elapsed() < CUT * 2 {
         assert_eq!(field.each(&NODES, |node| bricks(&field, node)), before, "{}", field.logs());
         sleep(Duration::from_millis(500));
     }
