@@ -182,12 +182,13 @@ fn mux_limit(view: &View) -> usize {
 }
 
 /// A running brick whose process may carry this one too: first of the same volume, then of others
-/// with equal options.
+/// with equal options. `unfit`: processes that must not.
 pub fn companion(
     view: &View,
     volume: &Volume,
     path: &str,
     records: &BrickRecords,
+    unfit: &BTreeSet<i32>,
 ) -> Option<(BrickKey, Running)> {
     // Another id for clients is told on the command line, for that brick alone.
     if !multiplexed(view) || view.told_id_of(volume) != volume.id {
@@ -201,6 +202,7 @@ pub fn companion(
             // One from before multiplexing was switched on has no place for a second brick.
             let running = record.state.running().filter(|running| running.is_multiplexing)?;
             let fits = bricks_of(records, running) < limit
+                && !unfit.contains(&running.pid)
                 && !(other.id == volume.id && brick.path == path);
             fits.then(|| (key, running.clone()))
         })

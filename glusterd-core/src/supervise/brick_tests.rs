@@ -197,7 +197,7 @@ fn check_companion(change: impl FnOnce(&mut Volume, &mut Volume, &mut View), wan
     change(&mut v, &mut w, &mut pool);
     let both = [v, w.clone()].map(|v| (v.name.clone(), std::sync::Arc::new(v)));
     pool.volumes = std::sync::Arc::new(both.into());
-    let found = companion(&pool, &w, "/b", &records);
+    let found = companion(&pool, &w, "/b", &records, &[].into());
     assert_eq!(found.map(|(_, running)| running.pid), want);
 }
 
@@ -237,7 +237,7 @@ fn a_process_from_before_multiplexing_keeps_its_one_brick() {
     let (v, w) = (volume("v", &["/a"]), volume("w", &["/b"]));
     let records = [(BrickKey::new(&v.name, "/a"), record(&v, ALONE, 1, 7))].into();
     let pool = with_global(view(vec![v, w.clone()]), "cluster.brick-multiplex", "on");
-    assert_eq!(companion(&pool, &w, "/b", &records), None);
+    assert_eq!(companion(&pool, &w, "/b", &records, &[].into()), None);
 }
 
 #[test]

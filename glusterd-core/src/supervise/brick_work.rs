@@ -4,6 +4,7 @@
 //! small number of places. Volfiles are on disk before, and served while, a launcher is waited for.
 
 use super::brick::{self, Move};
+use super::carried_paths;
 use super::launch::LaunchContext;
 use super::process_client::ProcessCall;
 use super::record::{BrickKey, BrickRecord, Running, State, bricks_of};
@@ -139,6 +140,12 @@ impl Supervisor {
         if let Err(err) = self.ports.enter(&brick.path, running.port) {
             tracing::warn!(path = brick.path, %err, "clients will not find a brick");
         }
+        if running.is_multiplexing
+            && let Err(error) =
+                carried_paths::note(&*self.host, &brick.path, volume.id, running.pid).await
+        {
+            tracing::warn!(path = brick.path, %error, "the brick's process is not noted");
+        }
         if let Some(why) = unmarked {
             tracing::error!(path = brick.path, why, "a brick runs, and could not be started again");
         } else if let Some(volume) = view.volumes.get(&volume.name) {
@@ -171,7 +178,15 @@ impl Supervisor {
         brick: &Brick,
         pid_file: &str,
     ) -> Option<Running> {
-        let (_, running) = brick::companion(view, volume, &brick.path, &self.bricks.lock())?;
+        if !brick::multiplexed(view) {
+            return None;
+        }
+        let unfit = carried_paths::for_other_volumes(&*self.host, &brick.path, volume.id).await;
+        let warn =
+            |error: &_| tracing::warn!(path = brick.path, %error, "a brick shares no process");
+        let unfit = unfit.inspect_err(warn).ok()?;
+        let (_, running) =
+            brick::companion(view, volume, &brick.path, &self.bricks.lock(), &unfit)?;
         let volfile = self.host.dirs().brick_volfile(volume, brick);
         let call = ProcessCall::new(BrickProc::ATTACH, &volfile, Dict::new(), ATTACH_BOUND);
         if let Err(why) = self.call_until_up(&running, call).await {

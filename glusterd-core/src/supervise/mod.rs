@@ -14,6 +14,7 @@ mod brick;
 mod brick_ends;
 mod brick_retry;
 mod brick_work;
+mod carried_paths;
 mod counters;
 mod counting;
 mod first_quorum;
