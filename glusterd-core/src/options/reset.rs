@@ -16,7 +16,9 @@ use crate::model::{Kind, Refusal, SCHEDULE, SHARDING, Status, Transport, Volume}
 
 /// Nobody who puts options back to their defaults means to end snapshots, or to give the volume's room to others.
 const NO_TUNING: [&str; 2] = [SCHEDULE, PROMISED];
-const FAMILY: &str = "transport.address-family";
+const GRANULAR: &str = "cluster.granular-entry-heal";
+/// The family of the addresses by which clients reach the bricks.
+pub const FAMILY: &str = "transport.address-family";
 
 /// A request of `volume reset`.
 #[derive(Clone, Copy, Debug)]
@@ -119,6 +121,10 @@ fn reset_volume(
         return Err(Refusal::staged(format!("'{shown}' is protected. To reset use 'force'.")));
     }
     set_defaults(&mut after, pool.global.op_version, key);
+    // `create` leaves it out on former bricks of which one is behind.
+    if !volume.options.contains(GRANULAR) {
+        after.options.remove(GRANULAR);
+    }
     refresh_op_versions(&mut after, pool.map);
     after.version += 1;
     let note = kept.then_some(
@@ -149,7 +155,7 @@ fn set_defaults(volume: &mut Volume, op_version: u32, key: Option<&str>) {
         (30_700, quota && asked("features.quota-deem-statfs"), "features.quota-deem-statfs", "on"),
         (30_900, tcp && asked(FAMILY), FAMILY, "inet"),
         (70_000, true, "storage.fips-mode-rchecksum", "on"),
-        (90_000, young, "cluster.granular-entry-heal", "on"),
+        (90_000, young, GRANULAR, "on"),
     ];
     for (from, wanted, key, value) in rows {
         if wanted && op_version >= from {

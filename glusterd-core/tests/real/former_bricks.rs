@@ -100,6 +100,8 @@ fn a_copy_that_is_behind_comes_back_under_its_former_id_alone() {
     refused(&field, "volume create w replica 2 node{1,2}:/srv/b/v force", unknown);
     must(field.node(1), &format!("cd /srv/b/v/.glusterfs && rm {{indices/xattrop,ab/cd}}/{gfid}"));
     field.must(1, &create("v", "1,2,3"));
+    field.must(1, "volume set v performance.readdir-ahead off");
+    field.must(1, "volume reset v performance.readdir-ahead");
     assert!(!field.must(1, "volume info v").contains("granular-entry-heal"));
     field.must(1, "volume start v");
     field.until("it is healed", SETTLE, |field| {
