@@ -4,14 +4,14 @@
 //! (`supervise/renamed.rs`); clients get volfiles with the new name, and connect by it before they leave the old
 //! connections.
 
-use super::common::{CommandArgs, shown_host};
+use super::common::{CommandArgs, STAGING, blamed, shown_host};
 use super::hosts::why_not_found;
 use super::table::{CommandRow, row};
 use crate::model::{
     Global, HostRename, NodeId, Peer, Refusal, SweepChange, Volume, VolumeSnapshot,
 };
-use crate::ops::{Access, Commit, FindMember, Operation, PlanContext};
-use crate::options::{RECORDS_MAX, rename_master};
+use crate::ops::{Access, Commit, FindMember, LocateHosts, Operation, PlanContext};
+use crate::options::{FAMILY, RECORDS_MAX, rename_master};
 use crate::rpc::Dict;
 use crate::store::{Edit, View};
 use async_trait::async_trait;
@@ -83,6 +83,23 @@ impl RenameNode {
             ));
         }
         Ok(rename)
+    }
+
+    /// Daemons take an address of either family, and clients only one of their volume's; an IPv6 address in a name's place goes with both.
+    fn check_family(&self, volumes: &[Volume], addresses: &[IpAddr]) -> Result<(), Refusal> {
+        let lacks_address = |volume: &&Volume| match volume.options.value(FAMILY) {
+            Some("inet6") => !addresses.iter().any(IpAddr::is_ipv6),
+            Some("inet") => !self.new.contains(':') && !addresses.iter().any(IpAddr::is_ipv4),
+            _ => false,
+        };
+        let Some(volume) = volumes.iter().find(lacks_address) else { return Ok(()) };
+        Err(Refusal::staged(format!(
+            "{} has no address of the family {}, which the clients of {} use: they would lose the bricks of {}",
+            self.new,
+            volume.options.value(FAMILY).unwrap_or_default(),
+            volume.name,
+            self.old
+        )))
     }
 
     /// Every node has to find the right one under the name.
@@ -179,6 +196,16 @@ impl Operation for RenameNode {
         self.check_name(cx, NodeId(rename.node)).await?;
         let volumes: Vec<Volume> =
             cx.view.volumes.values().filter_map(|volume| renamed(volume, &rename)).collect();
+        for (at, found) in
+            cx.ask_all(cx.alive(), LocateHosts { hosts: vec![self.new.clone()] }).await
+        {
+            let found = found.map_err(|error| blamed(cx.view, at, &error, STAGING))?;
+            let addresses = found.iter().flat_map(|host| &host.addresses);
+            self.check_family(
+                &volumes,
+                &addresses.filter_map(|it| it.parse().ok()).collect::<Vec<_>>(),
+            )?;
+        }
         let named = |volume: &Volume| {
             volume.bricks.iter().filter(|b| b.node.0 == rename.node && b.host == rename.to).count()
         };
@@ -193,8 +220,8 @@ impl Operation for RenameNode {
 mod tests {
     use super::*;
     use crate::model::ThinArbiter;
-    use crate::ops::NodeResponse;
     use crate::ops::scripted::ScriptedNodes;
+    use crate::ops::{NodeRequest, NodeResponse};
     use crate::options::MASTERS;
     use crate::supervise::sample::{ME, OTHER, view, volume, with_other};
 
@@ -209,7 +236,10 @@ mod tests {
     }
 
     fn run(view: &View, names: [&str; 2], found: NodeId) -> Result<Commit, Refusal> {
-        let nodes = ScriptedNodes::new(|_, _| NodeResponse::Text(found.to_string()));
+        let nodes = ScriptedNodes::new(|_, request| match request {
+            NodeRequest::Locate(_) => NodeResponse::Located(Vec::new()),
+            _ => NodeResponse::Text(found.to_string()),
+        });
         let [old, new] = names;
         let request: Dict = [("old", old), ("new", new), ("yes", "1")].into_iter().collect();
         let done = nodes.run(&RenameNode::parse(&request)?, view, &mut Dict::new());
@@ -245,6 +275,19 @@ mod tests {
         assert!(crate::options::take_in(&mut swept, 0, &global.sweeps));
         assert_eq!((hosts(&swept), swept.version), (vec!["new"], all.volumes["v7"].version + 1));
         assert_eq!(commit.converge.len(), names.len());
+    }
+
+    #[test]
+    fn the_new_name_has_an_address_that_clients_use() {
+        let is_taken = |family: &str, new: &str, address: &str| {
+            let mut volume = volume("v", &["/a"]);
+            volume.options.set(FAMILY, family);
+            let rename = RenameNode { old: "h".into(), new: new.into(), yes: true };
+            rename.check_family(&[volume], &[address.parse().unwrap()]).is_ok()
+        };
+        assert!(!is_taken("inet6", "new", "10.0.0.1") && !is_taken("inet", "new", "fd00::1"));
+        assert!(is_taken("inet6", "new", "fd00::1") && is_taken("inet", "new", "10.0.0.1"));
+        assert!(is_taken("inet", "fd00::1", "fd00::1"));
     }
 
     #[test]

@@ -47,7 +47,7 @@ pub use opt::{Declared, Opt, Range, Reset, Rule, Scope, Value};
 pub use own::{MASTERS, OWN, PROMISED, is_own_key, master_names, rename_master};
 pub use pattern::fits as fits_pattern;
 pub use pool_keys::MAX_OP_VERSION;
-pub use reset::{ResetChange, ResetRequest, reset};
+pub use reset::{FAMILY, ResetChange, ResetRequest, reset};
 pub use set::{Graphs, Needs, PoolOptions, Set, Target, stage_set};
 pub use starting::check_start;
 pub use sweep::{RECORDS_MAX, take_in};
