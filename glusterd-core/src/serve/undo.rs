@@ -4,7 +4,7 @@
 
 use super::commands::{Commands, GivenCommand};
 use crate::cli::{IF_HEALED, SNAPSHOT_SETTINGS, bitrot_form, heal_form};
-use crate::model::{Refusal, SNAPSHOT_MOUNTS, boolean};
+use crate::model::{Refusal, SCHEDULE, SNAPSHOT_MOUNTS, SnapshotSchedule, boolean};
 use crate::options::MASTERS;
 use crate::rpc::cli::CliProc;
 use crate::store::View;
@@ -140,6 +140,7 @@ fn no(text: String) -> Refusal {
 
 fn step(view: &View, difference: &Difference) -> Result<GivenCommand, Refusal> {
     let Difference { volume: name, what, before, after } = difference;
+    refuse_fewer_snapshots(view, difference)?;
     match (name.as_str(), what.as_str()) {
         ("", "peer") => Err(no(
             "Nodes come and go by 'gluster peer probe' and 'gluster peer detach' alone".into(),
@@ -187,6 +188,42 @@ fn step(view: &View, difference: &Difference) -> Result<GivenCommand, Refusal> {
             option(name, key, before.as_deref())
         }
     }
+}
+
+/// # Errors
+/// With the former value a schedule or `auto-delete` would keep fewer of the snapshots that are there.
+fn refuse_fewer_snapshots(view: &View, difference: &Difference) -> Result<(), Refusal> {
+    let Difference { volume, what, before, after } = difference;
+    let (before, after) = (before.as_deref(), after.as_deref());
+    let keeps_fewer = match what.as_str() {
+        SCHEDULE => {
+            let kept = |text: Option<&str>| -> Vec<_> {
+                text.and_then(|it| SnapshotSchedule::parse(it).ok())
+                    .iter()
+                    .flat_map(SnapshotSchedule::iter)
+                    .collect()
+            };
+            // Snapshots of an interval that the schedule does not name stay for ever.
+            let now = kept(after);
+            let kept_no_more =
+                |(interval, count)| now.iter().any(|it| it.0 == interval && it.1 <= count);
+            !kept(before).into_iter().all(kept_no_more)
+        }
+        "auto-delete" => before.and_then(boolean) == Some(true),
+        key => SNAPSHOT_SETTINGS.iter().any(|(known, _, default)| {
+            let number = |text: Option<&str>| text.unwrap_or(default).parse::<u64>().ok();
+            *known == key && number(before) < number(after)
+        }),
+    };
+    let of_volume = Some(volume.as_str()).filter(|name| !name.is_empty());
+    if !keeps_fewer || view.snapshots_of(of_volume).is_empty() {
+        return Ok(());
+    }
+    let command = if what == SCHEDULE { "volume set" } else { "snapshot config" };
+    Err(no(format!(
+        "{what} was {}, with which snapshots may be deleted for good: if that is wanted, set it by 'gluster {command}'",
+        before.unwrap_or("not set")
+    )))
 }
 
 fn gone(name: &str) -> Refusal {
@@ -303,6 +340,31 @@ mod tests {
             (Ok(steps), Ok(command)) => assert_eq!(steps[0].words, command),
             (Err(no), Err(part)) => assert!(no.text.contains(part), "{}", no.text),
             (got, want) => panic!("{got:?}, not {want:?}"),
+        }
+    }
+
+    #[test]
+    fn no_snapshots_are_deleted_by_a_former_limit() {
+        let without = sample::view(vec![sample::volume("v", &["/a"])]);
+        let mut with = without.clone();
+        let snapshot = sample::snapshot("s", "v");
+        std::sync::Arc::make_mut(&mut with.snapshots)
+            .insert(snapshot.name.clone(), snapshot.into());
+        for (volume, what, before, after, is_refused) in [
+            ("v", SCHEDULE, Some("daily=2"), Some("daily=60"), true),
+            ("v", SCHEDULE, Some("daily=2"), Some("off"), true),
+            ("v", SCHEDULE, Some("daily=60"), Some("daily=2,weekly=4"), false),
+            ("v", SCHEDULE, None, Some("daily=2"), false),
+            ("", "snap-max-hard-limit", Some("10"), Some("100"), true),
+            ("", "snap-max-soft-limit", None, Some("95"), true),
+            ("", "snap-max-soft-limit", None, Some("50"), false),
+            ("", "auto-delete", Some("enable"), Some("disable"), true),
+            ("", "snap-activate-on-create", Some("disable"), Some("enable"), false),
+        ] {
+            let (before, after) = (before.map(str::to_owned), after.map(str::to_owned));
+            let one = Difference { volume: volume.into(), what: what.into(), before, after };
+            let says_so = |view| step(view, &one).is_err_and(|no| no.text.contains("for good"));
+            assert_eq!((says_so(&with), says_so(&without)), (is_refused, false), "{one:?}");
         }
     }
 
