@@ -66,6 +66,8 @@ pub struct WantedBricks<'a> {
     pub leaving: Option<&'a BrickRef>,
     /// The root file system will do.
     pub any_device: bool,
+    /// The root file system will not do, also with `force`.
+    pub refuses_root_device: bool,
     /// Around the name of a node that refuses.
     pub words: Blame,
 }
@@ -87,6 +89,7 @@ impl<'a> WantedBricks<'a> {
             instead_of,
             leaving: None,
             any_device,
+            refuses_root_device: false,
             words,
         }
     }
@@ -224,6 +227,7 @@ impl<'a> WantedBricks<'a> {
                 bricks: group.iter().map(|(_, b)| (b.host.clone(), b.path.clone())).collect(),
                 force: self.force,
                 any_device: self.any_device,
+                refuses_root_device: self.refuses_root_device,
                 instead_of: instead_of.map(|brick| brick.path.clone()),
                 compared,
             };

@@ -68,6 +68,7 @@ pub use heal::{IF_HEALED, op as heal_form};
 pub use hosts::refuse_unknown_host;
 pub use quota::form as quota_form;
 pub use rename_node::RENAME_NODE;
+pub use replace_brick::OFF_ROOT_DEVICE;
 pub use replication::form as replication_form;
 pub use replication_workers::{REPLICATION_WORKERS, ShownWorker};
 pub use snapshot::{SNAPSHOT_SETTINGS, SnapshotLimits, form as snapshot_form};

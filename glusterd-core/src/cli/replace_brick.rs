@@ -29,6 +29,9 @@ use crate::rpc::Dict;
 use crate::supervise::lost_disk;
 use async_trait::async_trait;
 
+/// In a request whose new brick no administrator has chosen: it is refused on the system's file system, where stock's `force` allows it.
+pub const OFF_ROOT_DEVICE: &str = "off-root-device";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ReplaceAction {
     Replace,
@@ -46,6 +49,7 @@ pub struct ReplaceBrick {
     source: String,
     target: String,
     any_device: bool,
+    refuses_root_device: bool,
 }
 
 impl ReplaceBrick {
@@ -65,7 +69,8 @@ impl ReplaceBrick {
             _ => args.text("dst-brick", "Failed to getdest brick")?,
         };
         let any_device = dict.int::<i32>("ignore-partition").is_some_and(|flag| flag != 0);
-        Ok(ReplaceBrick { volume, action, source, target, any_device })
+        let refuses_root_device = dict.contains(OFF_ROOT_DEVICE);
+        Ok(ReplaceBrick { volume, action, source, target, any_device, refuses_root_device })
     }
 
     fn resets(&self) -> bool {
@@ -92,7 +97,7 @@ impl ReplaceBrick {
             let (source, name) = (&self.source, &volume.name);
             Refusal::handler(format!("brick: {source} does not exist in volume: {name}"))
         })?;
-        if self.action == ReplaceAction::Replace && volume.layout.kind == Kind::Distribute {
+        if self.action == ReplaceAction::Replace && volume.layout.leaf() == 1 {
             return Err(Refusal::handler(
                 "replace-brick is not permitted on distribute only volumes. Please use add-brick \
                  and remove-brick operations instead.",
@@ -114,6 +119,7 @@ impl ReplaceBrick {
             instead_of: self.resets().then_some(&old_place),
             leaving: Some(&old_place),
             any_device: self.any_device,
+            refuses_root_device: self.refuses_root_device,
             ..WantedBricks::new(volume.name.as_str(), &target, self.force(), PRE_VALIDATION)
         };
         let hosts = wanted.check_hosts(cx).await?;

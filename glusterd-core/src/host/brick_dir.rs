@@ -27,6 +27,8 @@ pub struct PrepareBrick {
     pub force: bool,
     /// `--wignore-partition`: a directory on the root file system will do.
     pub ignore_partition: bool,
+    /// It will not do, also with `force`.
+    pub refuses_root_device: bool,
     /// Whether the mount table says what a mount point is, as in GlusterFS 11, or the device numbers.
     pub by_mount_table: bool,
 }
@@ -112,6 +114,12 @@ fn place_checks(fs: &dyn BrickFs, ask: &PrepareBrick, created: bool) -> Result<(
     let parent = lstat(&above, &above)?;
     if !ask.volume.starts_with(SHARED_STORAGE) && path.starts_with(WORK_DEFAULT) {
         return Err("Brick isn't allowed to be created inside glusterd's working directory.".into());
+    }
+    if ask.refuses_root_device && brick.dev == root.dev {
+        return Err(format!(
+            "The brick {host}:{path} would lie in the root partition. Mount its disk first. If it is to lie there, give this \
+             'gluster volume replace-brick' yourself"
+        ));
     }
     if ask.force {
         return Ok(());
@@ -364,6 +372,7 @@ mod tests {
             path: path.into(),
             force: false,
             ignore_partition: false,
+            refuses_root_device: false,
             by_mount_table: false,
         }
     }

@@ -481,6 +481,7 @@ mod tests {
             path: path.clone(),
             force: true,
             ignore_partition: false,
+            refuses_root_device: false,
             by_mount_table: false,
         };
         let host = host_in(dir.path());

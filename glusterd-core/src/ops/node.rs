@@ -188,6 +188,7 @@ impl LocalNode {
                 path: path.clone(),
                 force: asked.force,
                 ignore_partition: asked.any_device,
+                refuses_root_device: asked.refuses_root_device,
                 by_mount_table: self.store.view().release.has_mount_table_checks(),
             };
             let mut place = self.host.check_brick(&brick).await.map_err(Refusal::staged)?;

@@ -97,6 +97,8 @@ requests! {{
         bricks: Vec<(String, String)>,
         force: bool,
         any_device: bool,
+        #[serde(default)]
+        refuses_root_device: bool,
         /// A brick that makes room: overlapping it is fine.
         instead_of: Option<String>,
         /// The sender has compared the paths with the pool's bricks itself.

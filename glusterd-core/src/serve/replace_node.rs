@@ -4,9 +4,10 @@
 //! the view each time, so nothing has to be remembered.
 
 use super::commands::{Commands, GivenCommand};
+use crate::cli::OFF_ROOT_DEVICE;
 use crate::model::{Brick, Kind, Layout, NodeId, Refusal, Volume, VolumeSnapshot};
 use crate::store::View;
-use crate::store::history::ChangeAuthor;
+use crate::store::history::{ChangeAuthor, Difference, HistoryEntry};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -42,7 +43,12 @@ impl Commands {
         new: &str,
         yes: bool,
     ) -> Result<NodeReplacement, Refusal> {
-        let ReplacementPlan { mut steps, obstacle } = plan(&self.engine.store().view(), old, new)?;
+        let view = self.engine.store().view();
+        let ReplacementPlan { mut steps, obstacle } = plan(&view, old, new)?;
+        // A name that is mistyped must not pass for that of a node that has been replaced: the node would be switched off next.
+        if member(&view, old).is_none() && !was_detached(&self.history(None).await?, old) {
+            return Err(no_member(old));
+        }
         let mut done = None;
         if yes && !steps.is_empty() {
             let step = steps.remove(0);
@@ -66,6 +72,19 @@ fn member(view: &View, name: &str) -> Option<NodeId> {
     view.peers.values().find(|peer| is_named(&peer.hostnames)).map(|peer| peer.id)
 }
 
+fn no_member(name: &str) -> Refusal {
+    Refusal::staged(format!("{name} is no member of the pool: 'gluster pool list' names them"))
+}
+
+fn was_detached(history: &[HistoryEntry], name: &str) -> bool {
+    history.iter().any(|entry| {
+        let is_typed = entry.author.command.split(' ').any(|word| word == name);
+        let is_detach = |one: &&Difference| one.what == "peer" && one.after.is_none();
+        let mut detached = entry.differences.iter().filter(is_detach);
+        detached.any(|one| is_typed || one.before.as_deref() == Some(name))
+    })
+}
+
 /// Pure. No steps are left when the old node is gone.
 fn plan(view: &View, old: &str, new: &str) -> Result<ReplacementPlan, Refusal> {
     let no = |text: String| Err(Refusal::staged(text));
@@ -80,7 +99,7 @@ fn plan(view: &View, old: &str, new: &str) -> Result<ReplacementPlan, Refusal> {
     let Some(from) = from else {
         return match to {
             Some(_) => Ok(ReplacementPlan::default()),
-            None => no(format!("{old} is no member of the pool: 'gluster pool list' names them")),
+            None => Err(no_member(old)),
         };
     };
     if Some(from) == to {
@@ -114,6 +133,19 @@ fn plan(view: &View, old: &str, new: &str) -> Result<ReplacementPlan, Refusal> {
                     volume.name
                 ));
             }
+            let mut sets = volume.bricks.chunks(volume.layout.leaf());
+            let set = sets.find(|set| set.contains(brick)).unwrap_or_default();
+            // One that came from the old node, too, shares a machine with this one already.
+            let is_beside = |other: &&Brick| Some(other.node) == to && other.resets == 0;
+            if let Some(other) = set.iter().find(is_beside) {
+                return no(format!(
+                    "{new} has {} already, of the same set of {} as {}: both would be lost with one machine. 'gluster volume \
+                     replace-brick' puts the brick where you want it",
+                    other.spec(),
+                    volume.name,
+                    brick.spec()
+                ));
+            }
             steps.push(replaced(volume.name.as_str(), brick, new));
         }
     }
@@ -122,8 +154,18 @@ fn plan(view: &View, old: &str, new: &str) -> Result<ReplacementPlan, Refusal> {
     Ok(ReplacementPlan { steps, obstacle })
 }
 
-/// No member goes that has bricks of snapshots.
+/// No member goes that has bricks of snapshots, or a thin arbiter.
 fn obstacle(view: &View, old: &str, from: NodeId) -> Option<String> {
+    let has_thin_arbiter = |volume: &&Arc<Volume>| {
+        volume.thin_arbiter.as_ref().is_some_and(|it| member(view, &it.host) == Some(from))
+    };
+    if let Some(volume) = view.volumes.values().find(has_thin_arbiter) {
+        return Some(format!(
+            "The thin arbiter of {} is on {old}, and no command moves it: keep that process running. 'gluster peer detach {old}' \
+             takes the node out of the pool all the same",
+            volume.name
+        ));
+    }
     let is_there = |it: &&Arc<VolumeSnapshot>| it.volume.local_bricks(from).next().is_some();
     let name = &view.snapshots.values().find(is_there)?.name;
     Some(format!(
@@ -166,12 +208,13 @@ fn is_whole_without(volume: &Volume, node: NodeId) -> bool {
 /// The same path on the new node.
 fn replaced(volume: &str, brick: &Brick, new: &str) -> GivenCommand {
     GivenCommand::replacing(volume, &brick.spec().to_string(), &format!("{new}:{}", brick.path))
+        .with(OFF_ROOT_DEVICE, 1)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Peer, PeerState, SnapshotName};
+    use crate::model::{Peer, PeerState, SnapshotName, ThinArbiter};
     use crate::supervise::sample::{OTHER, view, volume, with_other};
 
     fn check(old: &str, new: &str, layout: Option<Layout>, want: Result<&[&str], &str>) {
@@ -205,6 +248,21 @@ mod tests {
         let arbiter =
             Layout { kind: Kind::Replicate, replica: 2, arbiter: 1, ..Layout::DISTRIBUTE };
         check("other", "new", Some(arbiter), Ok(&all));
+    }
+
+    #[test]
+    fn no_set_gets_two_bricks_on_one_machine_and_no_thin_arbiter_is_forgotten() {
+        let mut copied = volume("v", &["/a", "/b"]);
+        copied.bricks[1].node = OTHER;
+        let mut view = with_other(view(vec![copied.clone()]));
+        let (id, hostnames) = (view.me, vec!["h".to_owned()]);
+        Arc::make_mut(&mut view.peers)
+            .insert(id, Peer { id, hostnames, state: PeerState::Befriended });
+        assert!(plan(&view, "other", "h").unwrap_err().text.contains("of the same set"));
+        copied.thin_arbiter = Some(ThinArbiter { host: "other".into(), path: "/t".into() });
+        Arc::make_mut(&mut view.volumes).insert(copied.name.clone(), Arc::new(copied));
+        let plan = plan(&view, "other", "new").unwrap();
+        assert!(plan.obstacle.unwrap().starts_with("The thin arbiter of v"));
     }
 
     #[test]

@@ -88,6 +88,7 @@ async fn prepare(host: &FakeHost, volume: &Volume) {
             path: path.clone(),
             force: true,
             ignore_partition: false,
+            refuses_root_device: false,
             by_mount_table: false,
         };
         host.check_brick(&ask).await.unwrap();

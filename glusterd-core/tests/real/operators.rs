@@ -3,6 +3,7 @@
 
 use super::documents::repository;
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::former_bricks::must;
 use super::sandbox::{Done, Kind, Sandbox};
 use super::service::own_settings;
 use serde_json::Value;
@@ -382,6 +383,13 @@ fn a_node_takes_a_dead_ones_place() {
     let plan = field.node(1).sh("glusterd node replace node3 node4");
     assert!(plan.exit == 0 && plan.out.contains("peer detach node3 force"), "{plan:?}");
     let replace = "glusterd node replace node3 node4 --yes";
+    // As if the new node's disk were not mounted yet.
+    must(field.node(4), "mkdir /srv/b/v && mount --bind -o ro /usr/bin /srv/b/v");
+    let refused = field.node(1).sh(replace);
+    assert!(refused.exit != 0 && refused.err.contains("root partition"), "{refused:?}");
+    must(field.node(4), "umount /srv/b/v && rmdir /srv/b/v");
+    let mistyped = field.node(1).sh("glusterd node replace nod3 node4 --yes");
+    assert!(mistyped.exit != 0 && mistyped.err.contains("is no member"), "{mistyped:?}");
     let done = field.node(1).sh_within(SETTLE * 6, replace);
     assert!(done.exit == 0 && done.out.ends_with("node4 is in the place of node3\n"), "{done:?}");
     assert_eq!(field.node(4).sh("cat /srv/b/v/f* | wc -l").out, "50\n", "{done:?}");
@@ -391,6 +399,7 @@ fn a_node_takes_a_dead_ones_place() {
         assert_eq!(heal.matches("Number of entries: 0\n").count(), 3, "{heal}");
     }
     assert!(!field.must(2, "pool list").contains("node3"));
+    assert!(field.node(2).sh("glusterd node replace node3 node4").out.contains("nothing is left"));
     finds(field.node(2), &[], 0);
     // Its power comes back: nobody is served what it had.
     field.start(3);
