@@ -100,6 +100,18 @@ impl<'a> WantedBricks<'a> {
         if self.bricks.iter().any(|brick| brick.path.contains(['\n', '\r'])) {
             return Err(Refusal::staged("The path of a brick must not have a line break"));
         }
+        // Stock's CLI refuses these names itself; the HTTP API does not go through it.
+        let is_own_name = |it: &&BrickSpec| {
+            ["localhost", "127.0.0.1"].contains(&it.host.as_str()) || it.host.starts_with("0.")
+        };
+        if let Some(brick) =
+            self.bricks.iter().find(is_own_name).filter(|_| self.instead_of.is_none())
+        {
+            return Err(Refusal::staged(format!(
+                "Every machine is {} to itself: peers and clients would not find {brick}",
+                brick.host
+            )));
+        }
         // The daemon mounts these file systems only while their own bricks are in a volume, and removes them afterwards.
         let is_inside = |brick: &&BrickSpec| {
             let path = brick.path.strip_prefix("/var").unwrap_or(&brick.path);

@@ -53,7 +53,7 @@ impl RemoveBrick {
             5 => RemovalAction::Force,
             _ => return Err(Refusal::staged("no remove-brick command issued")),
         };
-        if count > BRICKS_MAX {
+        if !(1..=BRICKS_MAX).contains(&count) {
             return Err(Refusal::handler("Operation failed"));
         }
         let brick = |n: usize| {

@@ -195,9 +195,23 @@ fn snapshots_are_configured_and_show_their_bricks() {
     super::snapshots::make_bricks(&machine);
     machine.must("volume create v node1:/srv/b1/brick");
     machine.must("volume start v");
-    let wanted =
-        json!({"volume": "v", "hard_limit": 7, "auto_delete": false, "activate_on_create": true});
-    let shown = call(&machine, "PATCH", "snapshot-settings", &wanted);
+    // Stock's CLI would send none of these.
+    for (method, path, body) in [
+        ("PATCH", "snapshot-settings", json!({"volume": "v", "auto_delete": true})),
+        ("POST", "snapshots", json!({"name": "s.tmp", "volume": "v"})),
+        ("POST", "snapshots", json!({"name": "s".repeat(255), "volume": "v"})),
+        ("POST", "volumes", json!({"name": "w", "bricks": ["localhost:/srv/b/w"]})),
+        ("POST", "volumes", json!({"name": "w", "bricks": ["node1:/srv/b/w"], "arbiter": 1})),
+        ("POST", "volumes/v/remove-brick", json!({"bricks": [], "action": "start"})),
+    ] {
+        let words = [method, &format!("/api/v1/{path}"), &body.to_string()];
+        let (status, answer) = ask(&machine, TOKEN, &words);
+        assert_eq!(status, 409, "{words:?}: {answer}");
+    }
+    let switches = json!({"auto_delete": false, "activate_on_create": true});
+    call(&machine, "PATCH", "snapshot-settings", &switches);
+    let shown =
+        call(&machine, "PATCH", "snapshot-settings", &json!({"volume": "v", "hard_limit": 7}));
     assert_eq!((&shown["hard_limit"], &shown["volume_limits"]), (&json!(256), &json!({"v": 7})));
     assert!(machine.must("snapshot config").contains("activate-on-create : enable"));
     call(&machine, "POST", "snapshots", &json!({"name": "s", "volume": "v"}));

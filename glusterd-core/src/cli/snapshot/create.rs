@@ -19,6 +19,8 @@ use std::sync::Arc;
 
 /// Stock's CLI cuts a description there. A much longer one is a line that stock's daemon cannot read.
 const DESCRIPTION_BYTES_MAX: usize = 1024;
+/// Stock's daemon reads no longer name back at its start.
+const NAME_BYTES_MAX: usize = 254;
 const BARRIER: &str = "features.barrier";
 const DOWN: &str = "One or more bricks are not running. Please run volume status command to see brick \
                     status.\nAll bricks have to be online to take a snapshot.Please start the stopped \
@@ -49,11 +51,15 @@ impl CreateSnapshot {
             (true, Some(at)) => format!("{}_GMT-{}", self.name, at.format("%Y.%m.%d-%H.%M.%S")),
             _ => self.name.clone(),
         };
-        SnapshotName::parse(&name).ok_or_else(|| match name.len() > 255 {
-            true => Refusal::staged("snapname cannot exceed 255 characters."),
-            false => Refusal::staged(
-                "Snapname can contain only alphanumeric, \"-\" and \"_\" characters",
-            ),
+        // Stock's CLI sends no dot, and the mirror takes a name that ends with `.tmp` for a file that is being written.
+        let is_usual = !self.name.contains('.') && name.len() <= NAME_BYTES_MAX;
+        SnapshotName::parse(&name).filter(|_| is_usual).ok_or_else(|| {
+            match name.len() > NAME_BYTES_MAX {
+                true => Refusal::staged("snapname cannot exceed 255 characters."),
+                false => Refusal::staged(
+                    "Snapname can contain only alphanumeric, \"-\" and \"_\" characters",
+                ),
+            }
         })
     }
 

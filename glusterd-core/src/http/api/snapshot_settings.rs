@@ -57,7 +57,7 @@ pub async fn show(State(context): State<HttpContext>) -> Json<ShownSnapshotSetti
 pub struct WantedSnapshotSettings {
     #[schema(value_type = Option<u32>, minimum = 1, maximum = 256)]
     hard_limit: Option<Bounded<1, 256>>,
-    /// `hard_limit` is for this volume instead of the pool.
+    /// `hard_limit` is for this volume instead of the pool. No other field goes with it.
     volume: Option<String>,
     #[schema(value_type = Option<u32>, minimum = 1, maximum = 100)]
     soft_limit_percent: Option<Bounded<1, 100>>,
@@ -75,6 +75,13 @@ pub async fn configure(
 ) -> JsonResult<ShownSnapshotSettings> {
     if let Some(name) = &wanted.volume {
         find(&pool.context, &VolumeName::parse(name).ok_or_else(|| Problem::no_volume(name))?)?;
+        let WantedSnapshotSettings { soft_limit_percent, auto_delete, activate_on_create, .. } =
+            &wanted;
+        if soft_limit_percent.is_some() || auto_delete.or(*activate_on_create).is_some() {
+            return Err(Problem::conflict(
+                "with a volume goes 'hard_limit' alone: the other settings are for all volumes",
+            ));
+        }
     }
     let now = ShownSnapshotSettings::of(&pool.context.store.view());
     // The command refuses to set a switch to what it is already.

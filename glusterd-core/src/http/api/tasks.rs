@@ -107,6 +107,9 @@ pub async fn remove_bricks(
     volume: VolumeToChange,
     Body(fewer): Body<FewerBricks>,
 ) -> Result<Response, Problem> {
+    if fewer.bricks.is_empty() {
+        return Err(Problem::conflict("no bricks are named"));
+    }
     let name = &volume.name;
     let (code, tail) = match fewer.action {
         BrickRemoval::Start => (1u32, "start"),

@@ -50,8 +50,10 @@ pub async fn create(pool: PoolToChange, Body(new): Body<NewVolume>) -> VolumeRes
 /// The request as the `gluster` command sends it.
 fn creation(new: &NewVolume) -> Result<GivenCommand, &'static str> {
     let bricks = joined(&new.bricks);
+    // As with a size, one copy makes a distributed volume.
+    let replica = new.replica.filter(|copies| *copies != 1);
     let counts = [
-        ("replica-count", "replica", new.replica),
+        ("replica-count", "replica", replica),
         ("arbiter-count", "arbiter", new.arbiter),
         ("disperse-count", "disperse", new.disperse),
         ("redundancy-count", "redundancy", new.redundancy),
@@ -62,13 +64,20 @@ fn creation(new: &NewVolume) -> Result<GivenCommand, &'static str> {
     if new.zone.is_some() {
         return Err("a zone goes with a size: the bricks are named here");
     }
-    let kind = match (new.replica, new.disperse) {
+    // Without the other count the volume would be distributed, and have each file once.
+    if new.arbiter.unwrap_or(0) > 0 && replica.is_none() {
+        return Err("'arbiter' goes with 'replica': 3");
+    }
+    if new.redundancy.unwrap_or(0) > 0 && new.disperse.is_none() {
+        return Err("'redundancy' goes with 'disperse', the number of bricks in a set");
+    }
+    let kind = match (replica, new.disperse) {
         (Some(_), Some(_)) => return Err("a volume is replicated or dispersed, not both"),
         (Some(_), None) => "2",
         (None, Some(_)) => "4",
         (None, None) => "0",
     };
-    let leaf = new.replica.or(new.disperse).unwrap_or(1).max(1) as usize;
+    let leaf = replica.or(new.disperse).unwrap_or(1).max(1) as usize;
     if !new.bricks.len().is_multiple_of(leaf) {
         return Err("the number of bricks is no multiple of what a subvolume needs");
     }
@@ -116,4 +125,23 @@ pub async fn delete(volume: VolumeToChange) -> Result<StatusCode, Problem> {
     let name = volume.name.as_str();
     volume.give(GivenCommand::of_volume(CliProc::DELETE_VOLUME, "delete", name)).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    #[test]
+    fn no_count_is_dropped_in_silence() {
+        let words = |mut new: Value| {
+            (new["name"], new["bricks"]) = (json!("v"), json!(["a:/b", "b:/b", "c:/b"]));
+            creation(&serde_json::from_value(new).unwrap()).map(|given| given.words)
+        };
+        assert!(words(json!({"redundancy": 1})).unwrap_err().contains("goes with 'disperse'"));
+        assert!(words(json!({"replica": 3, "redundancy": 1})).is_err());
+        assert!(words(json!({"arbiter": 1})).unwrap_err().contains("goes with 'replica'"));
+        assert!(words(json!({"disperse": 3, "redundancy": 1})).is_ok());
+        assert_eq!(words(json!({"replica": 1})), words(json!({})));
+    }
 }
