@@ -190,7 +190,7 @@ pub fn refuse_other_fragments(
 /// Nothing says which are empty: clients that read from those see no files or empty ones, and healing can delete the files.
 pub fn refuse_partly_empty(layout: &Layout, sets: &[PlacedBrick]) -> Result<(), Refusal> {
     let for_copies = "Create the volume of its full copies alone, start it, and add the empty bricks and the arbiters with \
-                      'gluster volume add-brick'.";
+                      'gluster volume add-brick'. The folder of a former arbiter has to be removed first.";
     sets.chunks(layout.leaf()).try_for_each(|set| refuse_partly_empty_set(layout, set, for_copies))
 }
 

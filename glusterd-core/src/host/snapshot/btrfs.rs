@@ -171,7 +171,9 @@ impl SnapshotDriver for Btrfs {
         }
         let mount_dir = mount_dir(&real, &root);
         let shown = said(host, BTRFS, &["subvolume", "show", &root]).await;
-        let shown = shown.ok_or("'btrfs subvolume show' fails: is btrfs-progs installed?")?;
+        let shown = shown.ok_or_else(|| {
+            format!("'btrfs subvolume show {root}' fails: btrfs-progs is not installed, or that is a bind mount of a folder that is no subvolume")
+        })?;
         let listed = said(host, BTRFS, &["subvolume", "list", "-o", &root]).await;
         let listed = listed.ok_or_else(|| format!("'btrfs subvolume list -o {root}' fails"))?;
         let inside = nested(&shown, &listed, &mount_dir);
