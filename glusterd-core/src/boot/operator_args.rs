@@ -82,6 +82,9 @@ pub enum NodeCommand {
         /// Do it; without, it is only said what would be done
         #[arg(long)]
         yes: bool,
+        /// Bricks may lie on the root file system of NEW
+        #[arg(long)]
+        force: bool,
     },
 }
 
@@ -130,7 +133,7 @@ mod tests {
         check("undo 7 --yes", Ok(OperatorCommand::Undo { revision: 7, yes: true }));
         check("undo", Err(64));
         let (old, new) = ("a".to_owned(), "b".to_owned());
-        let replace = NodeCommand::Replace { old, new, yes: true };
+        let replace = NodeCommand::Replace { old, new, yes: true, force: false };
         check("node replace a b --yes", Ok(OperatorCommand::Node(replace)));
         let delete = BrickCommand::Delete { brick: "h:/b".to_owned(), yes: false };
         check("brick delete h:/b", Ok(OperatorCommand::Brick(delete)));

@@ -101,11 +101,11 @@ impl<'a> WantedBricks<'a> {
             return Err(Refusal::staged("The path of a brick must not have a line break"));
         }
         // Stock's CLI refuses these names itself; the HTTP API does not go through it.
-        let is_own_name = |it: &&BrickSpec| {
+        let is_loopback = |it: &&BrickSpec| {
             ["localhost", "127.0.0.1"].contains(&it.host.as_str()) || it.host.starts_with("0.")
         };
         if let Some(brick) =
-            self.bricks.iter().find(is_own_name).filter(|_| self.instead_of.is_none())
+            self.bricks.iter().find(is_loopback).filter(|_| self.instead_of.is_none())
         {
             return Err(Refusal::staged(format!(
                 "Every machine is {} to itself: peers and clients would not find {brick}",

@@ -30,7 +30,7 @@ use crate::supervise::lost_disk;
 use async_trait::async_trait;
 
 /// In a request whose new brick no administrator has chosen: it is refused on the system's file system, where stock's `force` allows it.
-pub const OFF_ROOT_DEVICE: &str = "off-root-device";
+pub const REFUSES_ROOT_DEVICE: &str = "refuses-root-device";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ReplaceAction {
@@ -69,7 +69,7 @@ impl ReplaceBrick {
             _ => args.text("dst-brick", "Failed to getdest brick")?,
         };
         let any_device = dict.int::<i32>("ignore-partition").is_some_and(|flag| flag != 0);
-        let refuses_root_device = dict.contains(OFF_ROOT_DEVICE);
+        let refuses_root_device = dict.contains(REFUSES_ROOT_DEVICE);
         Ok(ReplaceBrick { volume, action, source, target, any_device, refuses_root_device })
     }
 

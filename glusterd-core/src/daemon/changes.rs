@@ -111,7 +111,7 @@ impl Comparison<'_> {
             {
                 Verdict::Undecided
             }
-            Verdict::Keep if self.has_other_session(name, sides) => Verdict::Undecided,
+            Verdict::Keep if self.is_session_disputed(name, sides) => Verdict::Undecided,
             Verdict::Older if self.backups.volumes.contains(name) => Verdict::Older,
             // Stock's daemon counts on from the version of a backup.
             Verdict::Older if files.zip(there).is_some_and(|(a, b)| may_be_in_use(a, b)) => {
@@ -121,7 +121,7 @@ impl Comparison<'_> {
         })
     }
 
-    fn has_other_session(&self, name: &VolumeName, sides: Sides) -> bool {
+    fn is_session_disputed(&self, name: &VolumeName, sides: Sides) -> bool {
         let view = &self.versioned.view;
         // Another node with the same changes has come first.
         let is_taken = sides.taken.map(|it| it.digest) == sides.now.map(|it| it.digest);
@@ -321,6 +321,7 @@ pub(super) fn as_service(
     }
     volume.version = volume.version.max(files.version) + 1;
     volume.accept_version(files.version);
+    volume.sessions.iter_mut().for_each(|session| session.may_be_incomplete = false);
     start_anew(&mut volume);
     Some(Edit::TakeVolume(Box::new(volume), files))
 }

@@ -9,6 +9,7 @@ use super::ask::RunningDaemon;
 use super::machine::machine;
 use crate::boot::{Settings, Side};
 use crate::host::Host;
+use crate::store::transfer::UNFINISHED;
 use anyhow::{Context, bail, ensure};
 use std::fs;
 use std::io;
@@ -64,8 +65,6 @@ pub(super) const MISSED_BY_RESTORE: &str = "The pool was restored from a backup 
      another service before them.";
 pub(super) const MISSED_BY_FORCE: &str =
     "The pool was forced to go on by a node that had missed changes which this node knows.";
-pub(super) const UNFINISHED: &str = "A 'glusterd coordinator restore', 'copy' or 'keep' has not finished, and the coordination service may have \
-     only a part of what it was to write. Giving that command again finishes it; the first two need glusterd stopped on all nodes.";
 const AFTER_MISSED: &str = "Volumes go on as this node's files say, and nothing can be changed here until an administrator has \
                              decided: 'glusterd coordinator keep' shows the differences.";
 

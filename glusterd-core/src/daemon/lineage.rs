@@ -2,14 +2,14 @@
 //! the pool moved to another service. See docs/decisions/0071.
 
 use super::changes::{as_service, difference, risk_of_deletion, risks};
-use super::decision::{MISSED_BY_FORCE, MISSED_BY_RESTORE, UNFINISHED};
+use super::decision::{MISSED_BY_FORCE, MISSED_BY_RESTORE};
 use super::reconcile::{taken_options, taken_volume};
 use crate::boot::Side;
 use crate::host::Host;
 use crate::membership::IdentityFiles;
 use crate::mirror::{Loaded, beside_info, options_state, text, volume_state};
 use crate::model::{FileState, Global, NodeId, Volume, VolumeName, VolumeSnapshot};
-use crate::store::transfer::generation;
+use crate::store::transfer::{UNFINISHED, generation};
 use crate::store::{
     Edit, Generation, GenerationId, LastChange, Outdated, Pool, Store, VersionedView, View,
 };

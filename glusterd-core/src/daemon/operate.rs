@@ -8,6 +8,7 @@ use crate::health::{PoolHealth, Severity};
 use crate::rpc::Xdr;
 use crate::rpc::operate::{DeleteBrickReq, HistoryReq, OperatorProc, RenameNodeReq, UndoReq};
 use crate::serve::rename_node::NodeRenaming;
+use crate::serve::replace_node::ReplaceFlags;
 use crate::serve::undo::Undone;
 use crate::serve::unused_bricks::DeletedBrick;
 use crate::store::history::{Difference, HistoryEntry};
@@ -54,9 +55,11 @@ pub async fn operate(
             let text = ask(settings, OperatorProc::RENAME_NODE, &asked.to_bytes()).await?;
             told(text, json, |renaming| renamed(&old, &new, &renaming))
         }
-        OperatorCommand::Node(NodeCommand::Replace { old, new, yes }) => {
+        OperatorCommand::Node(NodeCommand::Replace { old, new, yes, force }) => {
             let daemon = RunningDaemon::find(settings).await?.context(NOT_HERE)?;
-            replace_node(&daemon, &old, &new, yes, json).await.map(CommandOutput::from)
+            replace_node(&daemon, &old, &new, ReplaceFlags { yes, force }, json)
+                .await
+                .map(CommandOutput::from)
         }
         OperatorCommand::Brick(BrickCommand::Delete { brick, yes }) => {
             let asked = DeleteBrickReq { brick, yes: u32::from(yes) }.to_bytes();

@@ -97,7 +97,7 @@ pub fn has_other_session(
     let known = |own: &ReplicationSession| there.sessions.iter().find(|it| it.is_same_session(own));
     let mut changed = files.sessions.iter().filter(|own| changed.contains(&own.number));
     sessions_of_stock(files, me).any(|own| known(own).is_some_and(|it| own.contradicts(it)))
-        || changed.any(|own| known(own).is_some_and(|it| own.summary() != it.summary()))
+        || changed.any(|own| known(own).is_some_and(|it| !own.is_like(it)))
 }
 
 /// A volume's first snapshot leaves the barrier's option behind, switched off.

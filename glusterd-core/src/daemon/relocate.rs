@@ -7,7 +7,7 @@ use super::answer::CommandAnswer;
 use super::ask::{RunningDaemon, begin, renew_authority};
 use super::backends::OpenUrl;
 use super::check::check;
-use super::decision::{Consent, UNFINISHED, keep};
+use super::decision::{Consent, keep};
 use super::dump_file::save;
 use super::force::{force_new_quorum, nobody_else_runs};
 use super::machine::machine;
@@ -104,7 +104,6 @@ impl Relocation {
             self.nobody_runs(service, pool, &BTreeSet::new()).await?;
         }
         let left = from.generation(pool).await?;
-        ensure!(!left.is_unfinished, "{}: {UNFINISHED}", from.url);
         let target = without_parameters(to.url);
         let other = left.moved_to.as_deref().filter(|other| *other != target);
         if let Some(other) = other.filter(|_| !replace) {
@@ -113,7 +112,7 @@ impl Relocation {
                 from.url
             );
         }
-        let records = from.read(pool).await?;
+        let records = from.read_whole(pool).await?;
         // The records may not name the node that has begun the pool.
         let own = match noted_pool(&machine(&self.settings)).await == Some(pool) {
             true => noted_node(&machine(&self.settings)).await,
@@ -166,7 +165,7 @@ impl Relocation {
             Some(daemon) => Records::from_json(&daemon.dump(pool).await?)?,
             None => {
                 let service = self.open(url).await?;
-                let records = service.read(self.choose(&service, pool).await?).await?;
+                let records = service.read_whole(self.choose(&service, pool).await?).await?;
                 service.close().await;
                 records
             }
@@ -273,7 +272,7 @@ impl Relocation {
         let (pool, store) = (records.pool, &*to.store);
         let nodes: BTreeSet<NodeId> = records.nodes().into_keys().chain(own).collect();
         self.nobody_runs(to, pool, &nodes).await?;
-        records.announce(store, replace).await.with_context(|| to.url.to_owned())?;
+        records.mark_unfinished(store, replace).await.with_context(|| to.url.to_owned())?;
         let changed = records.write(store, replace).await.with_context(|| to.url.to_owned())?;
         ensure!(to.read(pool).await? == *records, "{}: not what was written", to.url);
         set_members(store, pool, &nodes).await.with_context(|| to.url.to_owned())?;
@@ -315,6 +314,10 @@ impl Relocation {
 impl NamedService<'_> {
     pub(super) async fn generation(&self, pool: Pool) -> anyhow::Result<Generation> {
         generation(&*self.store, pool).await.with_context(|| self.url.to_owned())
+    }
+
+    async fn read_whole(&self, pool: Pool) -> anyhow::Result<Records> {
+        Records::read_whole(&*self.store, pool).await.with_context(|| self.url.to_owned())
     }
 
     async fn read(&self, pool: Pool) -> anyhow::Result<Records> {

@@ -6,7 +6,7 @@ use crate::health::{Finding, HEAL_WAITS, PoolHealth};
 use crate::host::{Command, Dirs, Host, RealHost};
 use crate::rpc::Xdr;
 use crate::rpc::operate::{OperatorProc, ReplaceNodeReq};
-use crate::serve::replace_node::{AwaitedBricks, NodeReplacement};
+use crate::serve::replace_node::{AwaitedBricks, NodeReplacement, ReplaceFlags};
 use anyhow::bail;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -31,12 +31,12 @@ pub async fn replace_node(
     daemon: &RunningDaemon,
     old: &str,
     new: &str,
-    yes: bool,
+    flags: ReplaceFlags,
     json: bool,
 ) -> anyhow::Result<String> {
-    let mut text = ask(daemon, old, new, false).await?;
+    let mut text = ask(daemon, old, new, ReplaceFlags::default()).await?;
     let mut now: NodeReplacement = from_json(&text)?;
-    if !yes {
+    if !flags.yes {
         return Ok(if json { text + "\n" } else { planned(old, &now) });
     }
     let mut seen = AwaitedBricks::default();
@@ -48,7 +48,7 @@ pub async fn replace_node(
         if now.left.is_empty() {
             break;
         }
-        text = ask(daemon, old, new, true).await?;
+        text = ask(daemon, old, new, flags).await?;
         now = from_json(&text)?;
         match (&now.done, json) {
             (_, true) => println!("{text}"),
@@ -63,8 +63,18 @@ pub async fn replace_node(
     }
 }
 
-async fn ask(daemon: &RunningDaemon, old: &str, new: &str, yes: bool) -> anyhow::Result<String> {
-    let asked = ReplaceNodeReq { old: old.to_owned(), new: new.to_owned(), yes: u32::from(yes) };
+async fn ask(
+    daemon: &RunningDaemon,
+    old: &str,
+    new: &str,
+    ReplaceFlags { yes, force }: ReplaceFlags,
+) -> anyhow::Result<String> {
+    let asked = ReplaceNodeReq {
+        old: old.to_owned(),
+        new: new.to_owned(),
+        yes: yes.into(),
+        force: force.into(),
+    };
     daemon.operate(OperatorProc::REPLACE_NODE, &asked.to_bytes()).await
 }
 

@@ -114,7 +114,8 @@ impl Relocation {
     ) -> anyhow::Result<KeptAtRestore> {
         let (host, mirror) =
             (machine(&self.settings), Mirror::new(self.settings.workdir.clone(), None));
-        let files = tokio::task::spawn_blocking(move || mirror.load(NodeId::fresh())).await?.view;
+        let me = noted_node(&host).await.unwrap_or_else(NodeId::fresh);
+        let files = tokio::task::spawn_blocking(move || mirror.load(me)).await?.view;
         let renamed = keep_names(records, &files);
         let volumes = count_as_newer(records, &files.volumes);
         let mut kept = KeptAtRestore { renamed, volumes, ..KeptAtRestore::default() };
@@ -128,8 +129,7 @@ impl Relocation {
         if files.others().next().is_none() && files.volumes.is_empty() && !is_alone {
             (kept.after, kept.has_lost_files) = (Some(LastChange::default()), true);
         } else if is_own_pool {
-            let me = noted_node(&host).await;
-            let has_gone = |node: &NodeId| !files.peers.contains_key(node) && Some(*node) != me;
+            let has_gone = |node: &NodeId| !files.peers.contains_key(node) && *node != me;
             let gone = records.nodes().into_iter().filter(|(node, _)| has_gone(node));
             kept.returned.extend(gone.filter_map(|(_, names)| names.into_iter().next()));
             kept.revived

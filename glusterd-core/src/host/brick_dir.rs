@@ -117,8 +117,7 @@ fn place_checks(fs: &dyn BrickFs, ask: &PrepareBrick, created: bool) -> Result<(
     }
     if ask.refuses_root_device && brick.dev == root.dev {
         return Err(format!(
-            "The brick {host}:{path} would lie in the root partition. Mount its disk first. If it is to lie there, give this \
-             'gluster volume replace-brick' yourself"
+            "The brick {host}:{path} would lie in the root partition. Mount its disk first. If it is to lie there, add --force"
         ));
     }
     if ask.force {

@@ -35,7 +35,7 @@ const DIALS_MAX: usize = 64;
 /// stock's daemon 45 seconds to end bricks without quorum (upstream's `quorum-validation.t`).
 const EXCHANGE: Duration = Duration::from_secs(30);
 
-/// Too few members have to be in reach for a further session's time, and for this at most, before bricks end. With the usual session they end
+/// Bricks end once all counts have been too low for a session's time, or for this if sessions last longer. With the usual session that is
 /// some 30 seconds after a cut: stock's daemon bears a switch that restarts in 20, and clients give a brick up after 42.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 

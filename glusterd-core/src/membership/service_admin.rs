@@ -192,7 +192,7 @@ impl ServiceAdmin {
                 Err(error) => return no(format!("{}: {error}", asked.pool)),
             },
         };
-        let records = match Records::read(&**self.store.coordinator(), pool).await {
+        let records = match Records::read_whole(&**self.store.coordinator(), pool).await {
             Ok(records) if records.values.is_empty() => {
                 return no(format!("{} has no pool {}", self.url, pool.0));
             }

@@ -17,8 +17,9 @@ use std::path::Path;
 
 /// Written by the monitor as well, and never chosen: it follows from the ids of both volumes.
 const TIME_ATTRIBUTE: &str = "stime-xattr-prefix";
-/// The same for the number of the volume's sets. With 1, the default, a rename replaces files of the secondary without a look at the primary.
-const SET_COUNT: &str = "primary-distribution-count";
+/// The monitor writes the number of the volume's sets under this name. With 1, the default, a rename replaces files of the secondary without
+/// a look at the primary. Former builds have taken it for a setting, so records and notes may have it.
+pub const SET_COUNT: &str = "primary-distribution-count";
 
 /// Reads what `secondaryN` says in `info`: `NODE:ssh://[USER@]HOST::VOLUME:ID`. Releases before 3.8 wrote no id.
 pub(super) fn session(number: u32, text: &str) -> Option<ReplicationSession> {
@@ -45,7 +46,6 @@ pub fn conf(volume: &Volume, session: &ReplicationSession) -> String {
         return String::new();
     }
     let mut text = "[vars]\n".to_owned();
-    // Former builds have taken it for a setting.
     for (name, value) in session.settings.iter().filter(|(name, _)| name != SET_COUNT) {
         let _ = writeln!(text, "{name} = {value}");
     }
@@ -125,8 +125,11 @@ impl Mirror {
             let found = as_files_say(session, &status, &conf);
             let note = disk::read(Path::new(&note)).ok();
             let is_noted = found.as_ref().zip(note.as_ref()).is_some_and(|(found, note)| {
-                let digest = format!("{:016x}", digest(&session_text(found)));
-                note.lines().any(|line| line == digest)
+                let of_former_build =
+                    ReplicationSession { settings: lines_of(&conf).collect(), ..found.clone() };
+                let digests = [found, &of_former_build]
+                    .map(|it| format!("{:016x}", digest(&session_text(it))));
+                note.lines().any(|line| digests.iter().any(|digest| digest == line))
             });
             session.settings = settings(&conf);
             session.may_be_incomplete = !is_noted && (note.is_none() || !has_bricks);
@@ -246,6 +249,15 @@ mod tests {
 
         let noted = note_path(&mirror.workdir(), &volume, session);
         std::fs::create_dir_all(Path::new(&noted).parent().unwrap()).unwrap();
+        let mut of_former_build = session.clone();
+        of_former_build.set(SET_COUNT, Some("2"));
+        std::fs::write(&noted, note(&of_former_build, &of_former_build)).unwrap();
+        std::fs::write(
+            folder.join("gsyncd.conf"),
+            format!("[vars]\nsync-jobs = 5\n{SET_COUNT} = 2\n"),
+        )
+        .unwrap();
+        assert!(load(&mut volume.clone()).unchanged.contains(&1));
         let next = ReplicationSession { state: ReplicationState::Paused, ..session.clone() };
         std::fs::write(noted, note(&next, session)).unwrap();
         for (state, is_other) in

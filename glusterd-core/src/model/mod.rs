@@ -43,7 +43,7 @@ pub use refusal::{Refusal, errno};
 pub use release::Release;
 pub use rename::HostRename;
 pub use replication::{ReplicationSession, ReplicationState, SecondaryVolume};
-pub use schedule::{SCHEDULE, SnapshotInterval, SnapshotSchedule};
+pub use schedule::{SCHEDULE, SCHEDULED, SnapshotInterval, SnapshotSchedule};
 pub use snapshot::{UnownedBricks, VolumeSnapshot};
 pub use snapshot_origin::{BrickMount, SnapshotOf, ZFS, ZFS_SNAPSHOTS};
 pub use task::{Counts, DefragStatus, Progress, Task, TaskKind};

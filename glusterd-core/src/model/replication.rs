@@ -128,8 +128,8 @@ pub struct ReplicationSession {
     /// What differs from the installed defaults, by names with `-`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<(String, String)>,
-    /// It comes from one node's files of stock's daemon. That daemon keeps the state only on nodes with bricks, and gives
-    /// nothing of it to nodes that are off or join later.
+    /// It comes from one node's files of stock's daemon, and nobody has changed it or decided on it since. That daemon keeps the state
+    /// only on nodes with bricks, and gives nothing of it to nodes that are off or join later.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_be_incomplete: bool,
 }
@@ -155,10 +155,18 @@ impl ReplicationSession {
     pub fn contradicts(&self, known: &ReplicationSession) -> bool {
         let mut known = known.clone();
         known.complete_from(self);
-        // Each node reads its own clock for it.
-        let mut settings = self.settings.iter().filter(|(name, _)| name != "checkpoint");
         ![ReplicationState::Created, known.state].contains(&self.state)
-            || settings.any(|(name, value)| known.setting(name) != Some(value))
+            || !self.shared_settings().is_subset(&known.shared_settings())
+    }
+
+    /// Whether both have one state and the same settings.
+    pub fn is_like(&self, other: &ReplicationSession) -> bool {
+        self.state == other.state && self.shared_settings() == other.shared_settings()
+    }
+
+    /// Without the checkpoint, for which each of stock's daemons reads its own clock.
+    fn shared_settings(&self) -> BTreeSet<&(String, String)> {
+        self.settings.iter().filter(|(name, _)| name != "checkpoint").collect()
     }
 
     /// Whether both are records of one session.

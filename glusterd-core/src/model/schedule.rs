@@ -4,6 +4,8 @@
 
 /// `hourly=24,daily=7,weekly=4`; any of the three, once. `off`: none, since `volume reset` leaves it.
 pub const SCHEDULE: &str = "user.snapshots";
+/// Tells the schedule's snapshots from those of the same name that an administrator has taken.
+pub const SCHEDULED: &str = "Taken by the schedule in user.snapshots, which deletes it in its turn";
 const KEPT_MAX: usize = 256;
 const HOUR_S: u64 = 3600;
 const DAY_S: u64 = 24 * HOUR_S;

@@ -26,7 +26,7 @@ xdr_struct! {
     pub struct RenameNodeReq { old: String, new: String, yes: u32 }
 
     /// `yes`: 1 to take the next step; otherwise the answer says which ones there are.
-    pub struct ReplaceNodeReq { old: String, new: String, yes: u32 }
+    pub struct ReplaceNodeReq { old: String, new: String, yes: u32, force: u32 }
 
     /// `yes`: 1 to do it; otherwise the answer says which brick that is.
     pub struct DeleteBrickReq { brick: String, yes: u32 }

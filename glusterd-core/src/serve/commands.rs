@@ -53,7 +53,7 @@ pub struct GivenCommand {
     /// What follows `gluster`, for logs and the history.
     pub words: String,
     row: &'static CommandRow,
-    request: Dict,
+    pub(super) request: Dict,
     /// Only while the volume is as it was.
     unchanged: Option<(VolumeName, VolumeTag)>,
 }

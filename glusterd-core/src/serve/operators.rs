@@ -4,6 +4,7 @@ use super::commands::Commands;
 use super::dispatch::{CallResult, Program, Reject};
 use super::join::text_response;
 use super::registry::Connection;
+use super::replace_node::ReplaceFlags;
 use crate::health::HealthView;
 use crate::membership::Trouble;
 use crate::model::Refusal;
@@ -60,8 +61,10 @@ impl Program for Operators {
                 told(self.commands.rename_node(&by_root(), &old, &new, yes == 1).await)
             }
             OperatorProc::REPLACE_NODE => {
-                let ReplaceNodeReq { old, new, yes } = ReplaceNodeReq::from_bytes(&arguments)?;
-                told(self.commands.replace_node(&by_root(), &old, &new, yes == 1).await)
+                let ReplaceNodeReq { old, new, yes, force } =
+                    ReplaceNodeReq::from_bytes(&arguments)?;
+                let flags = ReplaceFlags { yes: yes == 1, force: force == 1 };
+                told(self.commands.replace_node(&by_root(), &old, &new, flags).await)
             }
             OperatorProc::DELETE_BRICK => {
                 let DeleteBrickReq { brick, yes } = DeleteBrickReq::from_bytes(&arguments)?;

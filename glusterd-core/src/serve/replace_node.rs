@@ -4,12 +4,13 @@
 //! the view each time, so nothing has to be remembered.
 
 use super::commands::{Commands, GivenCommand};
-use crate::cli::OFF_ROOT_DEVICE;
-use crate::model::{Brick, Kind, Layout, NodeId, Refusal, Volume, VolumeSnapshot};
+use crate::cli::REFUSES_ROOT_DEVICE;
+use crate::model::{Brick, Kind, Layout, NodeId, Refusal, SHARED_STORAGE, Volume, VolumeSnapshot};
 use crate::store::View;
 use crate::store::history::{ChangeAuthor, Difference, HistoryEntry};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use utoipa::IntoParams;
 
 /// What is done, and what is left to do.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +32,19 @@ pub struct AwaitedBricks {
     pub joined: Vec<String>,
 }
 
+#[derive(Clone, Copy, Debug, Default, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct ReplaceFlags {
+    /// Do it; otherwise it is only said what would be done.
+    #[serde(default)]
+    #[param(required = false)]
+    pub yes: bool,
+    /// Bricks may lie on the root file system of the new node.
+    #[serde(default)]
+    #[param(required = false)]
+    pub force: bool,
+}
+
 impl Commands {
     /// Takes the next step; with `yes` off it only lists them.
     ///
@@ -41,7 +55,7 @@ impl Commands {
         author: &ChangeAuthor,
         old: &str,
         new: &str,
-        yes: bool,
+        ReplaceFlags { yes, force }: ReplaceFlags,
     ) -> Result<NodeReplacement, Refusal> {
         let view = self.engine.store().view();
         let ReplacementPlan { mut steps, obstacle } = plan(&view, old, new)?;
@@ -52,6 +66,9 @@ impl Commands {
         let mut done = None;
         if yes && !steps.is_empty() {
             let step = steps.remove(0);
+            // A disk that is not mounted yet would leave the bricks there. That of the shared storage lies there by itself.
+            let is_off_root = !force && step.request.str("volname") != Some(SHARED_STORAGE);
+            let step = step.with_some(REFUSES_ROOT_DEVICE, is_off_root.then_some(1));
             self.give(author, &step).await?;
             done = Some(step.words);
         }
@@ -111,7 +128,7 @@ fn plan(view: &View, old: &str, new: &str) -> Result<ReplacementPlan, Refusal> {
     let mut steps = Vec::from_iter(to.is_none().then(|| GivenCommand::probing(new)));
     for volume in view.volumes.values() {
         for (_, brick) in volume.local_bricks(from) {
-            if volume.layout.kind == Kind::Distribute {
+            if volume.layout.leaf() == 1 {
                 return no(format!(
                     "{} has files on {} alone. With {old} running: 'gluster volume add-brick {}' with a brick \
                      of {new}, then 'gluster volume remove-brick' moves them",
@@ -135,9 +152,7 @@ fn plan(view: &View, old: &str, new: &str) -> Result<ReplacementPlan, Refusal> {
             }
             let mut sets = volume.bricks.chunks(volume.layout.leaf());
             let set = sets.find(|set| set.contains(brick)).unwrap_or_default();
-            // One that came from the old node, too, shares a machine with this one already.
-            let is_beside = |other: &&Brick| Some(other.node) == to && other.resets == 0;
-            if let Some(other) = set.iter().find(is_beside) {
+            if let Some(other) = set.iter().find(|other| Some(other.node) == to) {
                 return no(format!(
                     "{new} has {} already, of the same set of {} as {}: both would be lost with one machine. 'gluster volume \
                      replace-brick' puts the brick where you want it",
@@ -156,20 +171,21 @@ fn plan(view: &View, old: &str, new: &str) -> Result<ReplacementPlan, Refusal> {
 
 /// No member goes that has bricks of snapshots, or a thin arbiter.
 fn obstacle(view: &View, old: &str, from: NodeId) -> Option<String> {
+    let is_there = |it: &&Arc<VolumeSnapshot>| it.volume.local_bricks(from).next().is_some();
+    if let Some(VolumeSnapshot { name, .. }) =
+        view.snapshots.values().find(is_there).map(|it| &**it)
+    {
+        return Some(format!(
+            "Snapshot {name} has bricks on {old}, which stays a member until 'gluster snapshot delete {name}'"
+        ));
+    }
     let has_thin_arbiter = |volume: &&Arc<Volume>| {
         volume.thin_arbiter.as_ref().is_some_and(|it| member(view, &it.host) == Some(from))
     };
-    if let Some(volume) = view.volumes.values().find(has_thin_arbiter) {
-        return Some(format!(
-            "The thin arbiter of {} is on {old}, and no command moves it: keep that process running. 'gluster peer detach {old}' \
-             takes the node out of the pool all the same",
-            volume.name
-        ));
-    }
-    let is_there = |it: &&Arc<VolumeSnapshot>| it.volume.local_bricks(from).next().is_some();
-    let name = &view.snapshots.values().find(is_there)?.name;
+    let name = &view.volumes.values().find(has_thin_arbiter)?.name;
     Some(format!(
-        "Snapshot {name} has bricks on {old}, which stays a member until 'gluster snapshot delete {name}'"
+        "The thin arbiter of {name} is on {old}, and no command moves it: keep that process running. 'gluster peer detach {old}' \
+         takes the node out of the pool all the same"
     ))
 }
 
@@ -208,7 +224,6 @@ fn is_whole_without(volume: &Volume, node: NodeId) -> bool {
 /// The same path on the new node.
 fn replaced(volume: &str, brick: &Brick, new: &str) -> GivenCommand {
     GivenCommand::replacing(volume, &brick.spec().to_string(), &format!("{new}:{}", brick.path))
-        .with(OFF_ROOT_DEVICE, 1)
 }
 
 #[cfg(test)]

@@ -3,13 +3,16 @@
 //! Nothing is undone that would take bricks or files away, nor what somebody has gone on from.
 
 use super::commands::{Commands, GivenCommand};
-use crate::cli::{IF_HEALED, SNAPSHOT_SETTINGS, bitrot_form, heal_form};
-use crate::model::{Refusal, SCHEDULE, SNAPSHOT_MOUNTS, SnapshotSchedule, boolean};
+use crate::cli::{AUTO_DELETE, IF_HEALED, SNAPSHOT_SETTINGS, bitrot_form, heal_form};
+use crate::model::{
+    Refusal, SCHEDULE, SCHEDULED, SNAPSHOT_MOUNTS, SnapshotSchedule, VolumeSnapshot, boolean,
+};
 use crate::options::MASTERS;
 use crate::rpc::cli::CliProc;
 use crate::store::View;
 use crate::store::history::{ALL, ChangeAuthor, Difference, HistoryEntry, history};
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 use utoipa::ToSchema;
 
 const BITROT: &str = "features.bitrot";
@@ -209,14 +212,18 @@ fn refuse_fewer_snapshots(view: &View, difference: &Difference) -> Result<(), Re
                 |(interval, count)| now.iter().any(|it| it.0 == interval && it.1 <= count);
             !kept(before).into_iter().all(kept_no_more)
         }
-        "auto-delete" => before.and_then(boolean) == Some(true),
+        AUTO_DELETE => before.and_then(boolean) == Some(true),
         key => SNAPSHOT_SETTINGS.iter().any(|(known, _, default)| {
             let number = |text: Option<&str>| text.unwrap_or(default).parse::<u64>().ok();
             *known == key && number(before) < number(after)
         }),
     };
+    let deletes_any =
+        what == AUTO_DELETE || (what != SCHEDULE && view.global.options.is_on(AUTO_DELETE));
+    let may_go =
+        |it: &&Arc<VolumeSnapshot>| deletes_any || it.description.as_deref() == Some(SCHEDULED);
     let of_volume = Some(volume.as_str()).filter(|name| !name.is_empty());
-    if !keeps_fewer || view.snapshots_of(of_volume).is_empty() {
+    if !keeps_fewer || !view.snapshots_of(of_volume).iter().any(may_go) {
         return Ok(());
     }
     let command = if what == SCHEDULE { "volume set" } else { "snapshot config" };
@@ -347,9 +354,9 @@ mod tests {
     fn no_snapshots_are_deleted_by_a_former_limit() {
         let without = sample::view(vec![sample::volume("v", &["/a"])]);
         let mut with = without.clone();
-        let snapshot = sample::snapshot("s", "v");
-        std::sync::Arc::make_mut(&mut with.snapshots)
-            .insert(snapshot.name.clone(), snapshot.into());
+        let snapshot =
+            VolumeSnapshot { description: Some(SCHEDULED.into()), ..sample::snapshot("s", "v") };
+        Arc::make_mut(&mut with.snapshots).insert(snapshot.name.clone(), snapshot.into());
         for (volume, what, before, after, is_refused) in [
             ("v", SCHEDULE, Some("daily=2"), Some("daily=60"), true),
             ("v", SCHEDULE, Some("daily=2"), Some("off"), true),

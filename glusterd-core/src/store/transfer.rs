@@ -29,6 +29,10 @@ const TXN_BYTES: usize = 384 << 10;
 /// A change whose fate is unknown is found out by reading and planning again.
 const ATTEMPTS: usize = 5;
 
+/// What to say of a generation that is unfinished.
+pub const UNFINISHED: &str = "A 'glusterd coordinator restore', 'copy' or 'keep' has not finished, and the coordination service may have \
+     only a part of what it was to write. Giving that command again finishes it; the first two need glusterd stopped on all nodes.";
+
 /// Everything a pool has, by the keys' names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Records {
@@ -84,6 +88,17 @@ impl Records {
         Ok(Records::of(pool, &records_of(store, pool).await?))
     }
 
+    /// The same for a backup or a copy, which would not say that they are only a part.
+    ///
+    /// # Errors
+    /// The records cannot be listed; `Corrupt` while the generation is unfinished.
+    pub async fn read_whole(store: &dyn Coordinator, pool: Pool) -> coord_api::Result<Records> {
+        if generation(store, pool).await?.is_unfinished {
+            return Err(coord_api::Error::none(ErrorKind::Corrupt).because(UNFINISHED));
+        }
+        Records::read(store, pool).await
+    }
+
     /// The pool's nodes with their names, as far as records of peers and bricks tell.
     pub fn nodes(&self) -> BTreeMap<NodeId, BTreeSet<String>> {
         let mut nodes: BTreeMap<NodeId, BTreeSet<String>> = BTreeMap::new();
@@ -117,7 +132,7 @@ impl Records {
     ///
     /// # Errors
     /// [`TransferError`]; `Differs` before anything is written.
-    pub async fn announce(
+    pub async fn mark_unfinished(
         &self,
         store: &dyn Coordinator,
         replace: bool,

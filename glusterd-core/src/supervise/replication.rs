@@ -6,6 +6,7 @@
 use super::record::Running;
 use super::session_trouble::SessionTrouble;
 use crate::host::{Command, Dirs, Process, library_folder};
+use crate::mirror::replication::SET_COUNT;
 use crate::model::{
     Brick, NodeId, ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeName,
 };
@@ -19,8 +20,7 @@ const IS_WELL: Duration = Duration::from_secs(600);
 /// A monitor that the other site does not let in ends within this time after its start.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Settings that workers read while they run.
-const READ_WHILE_RUNNING: &[&str] =
-    &["checkpoint", "log-rsync-performance", "primary-distribution-count"];
+const READ_WHILE_RUNNING: &[&str] = &["checkpoint", "log-rsync-performance", SET_COUNT];
 
 /// The volume, and the name of the session's folder.
 pub type SessionKey = (VolumeName, String);

@@ -6,7 +6,9 @@
 use crate::cli::{ROWS, SnapshotLimits};
 use crate::health::LateSnapshot;
 use crate::host::{Host, OperatorEvent};
-use crate::model::{SCHEDULE, SnapshotName, SnapshotSchedule, Volume, VolumeName, VolumeSnapshot};
+use crate::model::{
+    SCHEDULE, SCHEDULED, SnapshotName, SnapshotSchedule, Volume, VolumeName, VolumeSnapshot,
+};
 use crate::ops::Engine;
 use crate::rpc::Dict;
 use crate::store::View;
@@ -22,9 +24,6 @@ const LOOK: Duration = Duration::from_secs(20);
 const CLOCKS_APART_S: u64 = 60;
 /// What has failed is tried again after this: a brick may be up by then.
 const AGAIN: Duration = Duration::from_secs(60);
-
-/// Tells the schedule's snapshots from those of the same name that an administrator has taken.
-const DESCRIPTION: &str = "Taken by the schedule in user.snapshots, which deletes it in its turn";
 
 const SNAP: u32 = 39;
 const CREATE: u32 = 1;
@@ -46,7 +45,7 @@ impl ScheduledWork {
                 request.set_int("type", CREATE);
                 request.set_str("snapname", name);
                 request.set_str("volname1", volume);
-                request.set_str("description", DESCRIPTION);
+                request.set_str("description", SCHEDULED);
             }
             ScheduledWork::Delete(name) => {
                 request.set_int("type", DELETE);
@@ -70,7 +69,7 @@ fn due(view: &View, volume: &Volume, now_s: u64) -> Vec<ScheduledWork> {
         let prefix = format!("{name}_GMT-");
         let is_one = |snapshot: &&&Arc<VolumeSnapshot>| {
             snapshot.name.as_str().starts_with(&prefix)
-                && snapshot.description.as_deref() == Some(DESCRIPTION)
+                && snapshot.description.as_deref() == Some(SCHEDULED)
         };
         let mut taken: Vec<_> = all.iter().filter(is_one).collect();
         // One from the future is from before the clock was set right. As the newest it would drive out what is taken now,
@@ -205,7 +204,7 @@ mod tests {
 
     /// Makes it in the view.
     fn take(view: &mut View, name: &str, at_s: u64) {
-        let description = Some(DESCRIPTION.to_owned());
+        let description = Some(SCHEDULED.to_owned());
         let snapshot =
             VolumeSnapshot { created_ms: at_s * 1000, description, ..sample::snapshot(name, "v") };
         Arc::make_mut(&mut view.snapshots).insert(snapshot.name.clone(), Arc::new(snapshot));
@@ -284,7 +283,7 @@ mod tests {
             Arc::make_mut(&mut view.snapshots).insert(snapshot.name.clone(), snapshot);
         }
         let take = ScheduledWork::Take("v".into(), "v_daily".into());
-        assert_eq!(take.request().str("description"), Some(DESCRIPTION));
+        assert_eq!(take.request().str("description"), Some(SCHEDULED));
         assert_eq!(due(&view, &scheduled("daily=1"), NOW_S), [take]);
     }
 

@@ -387,6 +387,7 @@ fn a_node_takes_a_dead_ones_place() {
     must(field.node(4), "mkdir /srv/b/v && mount --bind -o ro /usr/bin /srv/b/v");
     let refused = field.node(1).sh(replace);
     assert!(refused.exit != 0 && refused.err.contains("root partition"), "{refused:?}");
+    assert!(field.node(1).sh(&format!("{replace} --force")).err.contains("Read-only file system"));
     must(field.node(4), "umount /srv/b/v && rmdir /srv/b/v");
     let mistyped = field.node(1).sh("glusterd node replace nod3 node4 --yes");
     assert!(mistyped.exit != 0 && mistyped.err.contains("is no member"), "{mistyped:?}");

@@ -219,6 +219,7 @@ fn a_restore_that_is_cut_off_takes_nothing_back_in_silence() {
     ETCD_WITH_LIMIT.start_at(center, &field.service_address());
     let restore = |file| node.sh(&format!("glusterd coordinator restore --replace {file} {url}"));
     assert_ne!(restore("/run/too-large").exit, 0);
+    assert!(node.sh(&format!("glusterd coordinator dump {url}")).err.contains("has not finished"));
 
     let is_asked = |node: usize, why: &str| {
         field.until(why, SETTLE, |field| field.node(node).sh("glusterd health").out.contains(why));

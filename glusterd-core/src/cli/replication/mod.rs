@@ -144,6 +144,7 @@ fn changed(volume: &Volume, number: u32, change: impl FnOnce(&mut ReplicationSes
     let mut after = volume.clone();
     if let Some(session) = after.sessions.iter_mut().find(|session| session.number == number) {
         change(session);
+        session.may_be_incomplete = false;
     }
     after
 }

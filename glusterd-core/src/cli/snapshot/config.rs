@@ -13,7 +13,7 @@ const CONFIG_SET: u32 = 1;
 
 const HARD: &str = "snap-max-hard-limit";
 const SOFT: &str = "snap-max-soft-limit";
-pub(super) const AUTO_DELETE: &str = "auto-delete";
+pub const AUTO_DELETE: &str = "auto-delete";
 pub(super) const ACTIVATE: &str = "snap-activate-on-create";
 
 const HARD_MAX: u64 = 256;

@@ -12,7 +12,7 @@ mod restore;
 mod status;
 mod taking;
 
-pub use config::{SNAPSHOT_SETTINGS, SnapshotLimits};
+pub use config::{AUTO_DELETE, SNAPSHOT_SETTINGS, SnapshotLimits};
 pub use lists::taken_at;
 
 use super::common::CommandArgs;

@@ -2,12 +2,12 @@
 
 use super::answers::PoolToChange;
 use super::changes::HowToChange;
-use super::input::{Body, Confirmation, Part, QueryPart};
+use super::input::{Body, Part, QueryPart};
 use super::model::{NodeInfoRow, nodes};
 use crate::http::context::HttpContext;
 use crate::http::problem::{JsonResult, Problems};
 use crate::serve::GivenCommand;
-use crate::serve::replace_node::NodeReplacement;
+use crate::serve::replace_node::{NodeReplacement, ReplaceFlags};
 use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
@@ -75,20 +75,21 @@ pub struct NodeExchange {
 /// Each request with `yes` takes one step, once what that relies on is healed: ask every few seconds until `left` and `awaited`
 /// are empty. It does not matter which node is asked, or whether a request was lost.
 #[utoipa::path(post, path = "/nodes/{name}/replace", tag = "nodes", operation_id = "replace_node",
-    params(("name" = String, Path), Confirmation), request_body = OtherName,
+    params(("name" = String, Path), ReplaceFlags), request_body = OtherName,
     responses((status = 200, body = NodeExchange), Problems))]
 pub async fn replace(
     pool: PoolToChange,
     Part(old): Part<String>,
-    QueryPart(how): QueryPart<Confirmation>,
+    QueryPart(how): QueryPart<ReplaceFlags>,
     Body(new): Body<OtherName>,
 ) -> JsonResult<NodeExchange> {
     let (commands, context) = (&pool.context.commands, &pool.context);
-    let mut now = commands.replace_node(&pool.author, &old, &new.name, false).await?;
+    let mut now =
+        commands.replace_node(&pool.author, &old, &new.name, ReplaceFlags::default()).await?;
     let health = context.pool_health();
     let mut awaited = context.awaited.unhealed(&now.awaited, &health);
     if how.yes && awaited.is_empty() && !now.left.is_empty() {
-        now = commands.replace_node(&pool.author, &old, &new.name, true).await?;
+        now = commands.replace_node(&pool.author, &old, &new.name, how).await?;
         awaited = context.awaited.unhealed(&now.awaited, &health);
     }
     let NodeReplacement { done, left, obstacle, .. } = now;
