@@ -1,7 +1,7 @@
 //! What the handshake program answers from: the cluster view and the mirrored volfiles.
 //!
 //! Which file an id means is decided by `volgen`; the text is read from the mirror, so that what a
-//! brick is given is what hooks and tools see on disk, but for [`volfile_ending`], with or without a coordinator.
+//! brick is given is what hooks and tools see on disk, but for [`volfile_ending`] and [`volgen::with_room_for_all_volumes`], with or without a coordinator.
 //!
 //! Anybody gets a volume's volfile for clients, as from stock. Those of bricks and daemons hold the login
 //! that no volume refuses, so they are for root on this machine. Other members get none: their users have
@@ -316,6 +316,11 @@ impl VolfileSource for MirrorSpecs {
         let mut text = self.text(&target, path, op_version_max).await?;
         if let Some((volume, brick)) = brick_of(&target) {
             text.extend(volfile_ending(&*self.host, volume, brick).await);
+        }
+        let is_quotad = matches!(target, VolfileTarget::Service(volgen::ServiceVolfile::Quotad));
+        if is_quotad && (self.view)().release.major >= 11 {
+            let with_room = volgen::with_room_for_all_volumes(&String::from_utf8_lossy(&text));
+            text = with_room.map_or(text, String::into_bytes);
         }
         Some(ServedVolfile { text, pid_file, is_served_elsewhere: is_served_elsewhere(&target) })
     }

@@ -10,10 +10,12 @@ mod cluster;
 mod debug;
 mod engine;
 mod graph;
+mod quotad_inodes;
 mod services;
 mod spec;
 
 pub use graph::Graph;
+pub use quotad_inodes::with_room_for_all_volumes;
 pub use spec::{
     ServiceVolfile, Spec, VolfileTarget, Wire, file_name, lookup, lookup_in_snapshot,
     lookup_of_former_name, specs,

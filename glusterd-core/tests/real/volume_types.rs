@@ -1,6 +1,6 @@
 //! Changes of bricks in volumes with an arbiter or with fragments, where rules for plain copies do not fit.
 
-use super::field::{Field, SETTLE};
+use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::{delete, must, refused, with_mounted};
 
 const DISPERSED: &str = "volume create v disperse 3 redundancy 1 node{1,2,3}:/srv/b/v force";
@@ -69,4 +69,31 @@ fn a_brick_stays_that_writers_of_fragments_need_for_their_quorum() {
     refused(&field, replace, "gluster volume reset v disperse.quorum-count");
     field.must(1, "volume reset v disperse.quorum-count");
     field.must(1, replace);
+}
+
+/// The quota daemon of GlusterFS 11 would crash at lookups in any volume but its first.
+#[test]
+fn quota_of_two_volumes_is_counted_by_one_process() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    for volume in ["a", "v"] {
+        field.must(1, &format!("volume create {volume} replica 3 node{{1,2,3}}:/srv/b/{volume}"));
+        field.must(1, &format!("volume start {volume}"));
+        for line in ["enable", "soft-timeout 0", "hard-timeout 0"] {
+            field.must(1, &format!("volume quota {volume} {line}"));
+        }
+        let limit = format!("volume quota {volume} limit-usage / 20MB");
+        field.until(&limit, SETTLE, |field| field.gluster(1, &limit).exit == 0);
+    }
+    field.mount("v");
+    let daemons =
+        || field.each(&[1, 2, 3], |node| field.node(node).sh("pgrep -f 'gluster/quota[d] '").out);
+    let ran = daemons();
+    must(
+        &field.client,
+        "for n in $(seq 100); do mkdir /mnt/m/d$n && echo x > /mnt/m/d$n/f || exit; done",
+    );
+    let full = field.client.sh("dd if=/dev/zero of=/mnt/m/large bs=1M count=60 oflag=sync");
+    assert!(full.err.contains("quota exceeded"), "{full:?}");
+    assert!(field.must(2, "volume quota v list").contains("20.0MB"));
+    assert_eq!(daemons(), ran);
 }
