@@ -42,6 +42,7 @@ mod reset;
 mod second_names;
 mod set;
 mod shards;
+mod shared_process;
 mod small;
 mod snapshot;
 mod start;

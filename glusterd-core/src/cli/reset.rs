@@ -8,6 +8,7 @@ use super::exports::{EXPORT_STAYS, change_exports, ended_exports};
 use super::graphs::VolumeGraphs;
 use super::replication::{keep_hearing, refuse_deafness};
 use super::set::{commit, lifts_quorum, pool, target};
+use super::shared_process::check_shared_processes;
 use crate::model::Refusal;
 use crate::ops::{Access, CommandHooks, Commit, Operation, PlanContext};
 use crate::options::{Graphs, OptionChange, ResetRequest, Target, reset};
@@ -64,6 +65,7 @@ impl Operation for ResetVolume {
         common::put_id(cx.view, &self.volume, reply);
         self.check_start(cx, &reset.change)?;
         check_encryption(cx, &reset.change).await?;
+        check_shared_processes(cx, &reset.change).await?;
         // As in stock, a reset stands whatever NFS-Ganesha says; but the administrator hears of it.
         let refused = change_exports(cx, &reset.change).await.err();
         let may_stay =

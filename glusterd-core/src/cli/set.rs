@@ -10,6 +10,7 @@ use super::graphs::VolumeGraphs;
 use super::masters;
 use super::replication::refuse_deafness;
 use super::shards::check_shards;
+use super::shared_process::check_shared_processes;
 use crate::host::NODE_ARGUMENT;
 use crate::model::{Global, NodeId, Refusal};
 use crate::ops::{
@@ -108,6 +109,7 @@ impl Operation for SetVolume {
         let change = apply_set(&pool, &set, &graphs)?;
         check_encryption(cx, &change).await?;
         check_shards(cx, &change).await?;
+        check_shared_processes(cx, &change).await?;
         change_exports(cx, &change).await?;
         common::put_id(cx.view, volume, reply);
         let mut first = ended_exports(cx, &change);

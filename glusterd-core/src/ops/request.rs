@@ -206,6 +206,8 @@ requests! {{
     FindMounts: FindMounts { volume: String, } -> MountsByBrick;
     /// Which machines have their volfile of the volume from the daemon here?
     FindServed: FindServed { volume: String, } -> BTreeSet<String>;
+    /// Which other volumes have bricks in one process with those of this one?
+    FindNeighbours: FindNeighbours { volume: String, } -> BTreeSet<String>;
     /// Which of them have connected to an address that has left this machine since?
     FindStranded: FindStranded { volume: String, } -> BTreeSet<String>;
     /// Name the pid of the volume's rebalance process here, also if its task was stopped.

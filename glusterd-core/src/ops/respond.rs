@@ -73,6 +73,9 @@ impl LocalNode {
             NodeRequest::MarkEmpty(r) => response(r, self.mark_empty(&r.paths).await),
             NodeRequest::ExpectBricks(r) => done(async { self.expect_bricks(&r.paths) }).await,
             NodeRequest::FindMounts(r) => response(r, self.find_mounts(&r.volume).await),
+            NodeRequest::FindNeighbours(r) => {
+                response(r, Ok(self.supervisor.neighbours(&r.volume)))
+            }
             NodeRequest::FindServed(r) => response(r, Ok(self.find_served(&r.volume))),
             NodeRequest::FindStranded(r) => response(r, Ok(self.find_stranded(&r.volume))),
             NodeRequest::FindRebalance(r) => response(r, self.find_rebalance(&r.volume).await),

@@ -34,6 +34,7 @@ pub(super) fn bounded(request: &NodeRequest, until: Instant) -> Instant {
         | NodeRequest::ContactPort(_)
         | NodeRequest::FindMounts(_)
         | NodeRequest::FindServed(_)
+        | NodeRequest::FindNeighbours(_)
         | NodeRequest::FindStranded(_)
         | NodeRequest::FindRebalance(_)
         | NodeRequest::CheckEncryption(_)

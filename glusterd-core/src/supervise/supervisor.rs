@@ -143,6 +143,21 @@ impl Supervisor {
         self.changed.send_modify(|count| *count += 1);
     }
 
+    /// The other volumes that have a brick in a process with one of this volume.
+    pub fn neighbours(&self, volume: &str) -> BTreeSet<String> {
+        let records = self.bricks.lock();
+        let running = || {
+            records
+                .iter()
+                .filter_map(|(key, record)| Some((key.volume.as_str(), record.state.running()?)))
+        };
+        let own: Vec<&Running> = running().filter(|it| it.0 == volume).map(|it| it.1).collect();
+        running()
+            .filter(|(name, process)| *name != volume && own.contains(process))
+            .map(|it| it.0.to_owned())
+            .collect()
+    }
+
     /// Starts and stops processes until they match `view`, for `volumes` or, if empty, for all that
     /// are in the view or known here. Returns what failed.
     ///

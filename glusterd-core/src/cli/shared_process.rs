@@ -1,0 +1,39 @@
+//! Refuses to give a volume its own value of an option that its bricks' process has once for all volumes.
+//!
+//! Stock takes such a change, which then squashes root on other volumes, and is lost at their next change.
+
+use super::common::holders;
+use crate::model::Refusal;
+use crate::ops::{FindNeighbours, PlanContext};
+use crate::options::{OptionChange, process_options_apart};
+
+/// A node that does not answer, or does not know the question yet, has refused nothing.
+///
+/// # Errors
+/// A started volume would get another value of such an option than a volume in the same process has.
+pub async fn check_shared_processes(
+    cx: &PlanContext<'_>,
+    change: &OptionChange,
+) -> Result<(), Refusal> {
+    for after in change.volumes.iter().filter(|volume| volume.is_started()) {
+        let Some(before) = cx.view.volumes.get(&after.name) else { continue };
+        let changed = process_options_apart(before, after);
+        if changed.is_empty() {
+            continue;
+        }
+        let name = &after.name;
+        let answers =
+            cx.ask_all(holders(cx.view, after), FindNeighbours { volume: name.to_string() }).await;
+        for other in answers.into_iter().flat_map(|(_, names)| names.unwrap_or_default()) {
+            let Some(neighbour) = cx.view.volume(&other) else { continue };
+            let apart = process_options_apart(after, neighbour);
+            if let Some(key) = changed.iter().find(|key| apart.contains(key)) {
+                return Err(Refusal::staged(format!(
+                    "Bricks of {name} share a process with those of {other}, which has one value of {key} for all. Stop {name}, change \
+                     the option and start it again: then it gets a process that fits"
+                )));
+            }
+        }
+    }
+    Ok(())
+}
