@@ -4,9 +4,9 @@
 //! small number of places. Volfiles are on disk before, and served while, a launcher is waited for.
 
 use super::brick::{self, Move};
-use super::carried_paths;
 use super::launch::LaunchContext;
 use super::process_client::ProcessCall;
+use super::process_memory;
 use super::record::{BrickKey, BrickRecord, Running, State, bricks_of};
 use super::supervisor::Supervisor;
 use crate::host::{OperatorEvent, VolumeIdCheck};
@@ -142,7 +142,7 @@ impl Supervisor {
         }
         if running.is_multiplexing
             && let Err(error) =
-                carried_paths::note(&*self.host, &brick.path, volume.id, running.pid).await
+                process_memory::note(&*self.host, volume, &brick.path, running.pid).await
         {
             tracing::warn!(path = brick.path, %error, "the brick's process is not noted");
         }
@@ -181,12 +181,13 @@ impl Supervisor {
         if !brick::multiplexed(view) {
             return None;
         }
-        let unfit = carried_paths::for_other_volumes(&*self.host, &brick.path, volume.id).await;
+        let unfit = process_memory::unfit_for(&*self.host, volume, &brick.path).await;
         let warn =
             |error: &_| tracing::warn!(path = brick.path, %error, "a brick shares no process");
         let unfit = unfit.inspect_err(warn).ok()?;
         let (_, running) =
             brick::companion(view, volume, &brick.path, &self.bricks.lock(), &unfit)?;
+        self.forget_reloads(volume, brick).await;
         let volfile = self.host.dirs().brick_volfile(volume, brick);
         let call = ProcessCall::new(BrickProc::ATTACH, &volfile, Dict::new(), ATTACH_BOUND);
         if let Err(why) = self.call_until_up(&running, call).await {
@@ -290,6 +291,7 @@ impl Supervisor {
         let is_shared = others > 0 || self.has_other_bricks(running).await;
         // A process that can be shared ends itself with its last brick: it alone knows of one that is being attached.
         if is_shared || graceful || running.is_multiplexing {
+            self.reload_before_detach(view, running).await;
             match self.terminate(&key.path, running, graceful).await {
                 Ok(()) if is_shared => return Ok(()),
                 Ok(()) if self.host.exited(&running.reference(), Some(TERMINATE_BOUND)).await => {
@@ -339,6 +341,7 @@ impl Supervisor {
         match self.running_brick(volume, brick).await {
             // A shared process may carry bricks that stay, so it is never killed; with its last brick it ends itself.
             Some(running) if running.is_multiplexing => {
+                self.reload_before_detach(view, &running).await;
                 match self.terminate(&key.path, &running, false).await {
                     Err(_)
                         if self.host.exited(&running.reference(), Some(TERMINATE_BOUND)).await =>

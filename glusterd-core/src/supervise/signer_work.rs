@@ -5,22 +5,13 @@ use super::service::has_bitrot;
 use super::service_work::VOLFILE_BYTES_MAX;
 use super::signers::{BrickVolfiles, SignerRecord};
 use super::supervisor::Supervisor;
-use crate::host::{Host, Signal};
-use crate::model::{Brick, Volume};
 use crate::store::View;
 use crate::volgen::{Spec, file_name};
 use std::collections::{BTreeSet, HashMap};
-use std::io;
 use tracing::{info, warn};
 use xxhash_rust::xxh64::xxh64;
 
 const SIGNER_THREAD: &str = "glfs_brssign";
-
-/// What is put behind the volfile of a brick of this node: nothing, or an empty line, which makes it another text for the brick.
-pub async fn volfile_ending(host: &dyn Host, volume: &Volume, brick: &Brick) -> &'static [u8] {
-    let mark = host.dirs().brick_reload_mark(volume, brick);
-    if has_bitrot(volume) && host.read(&mark, 0).await.is_ok() { b"\n" } else { b"" }
-}
 
 impl Supervisor {
     /// Looks at the processes of bricks with bitrot detection, and gives them their signers back. To be called every few seconds.
@@ -33,9 +24,10 @@ impl Supervisor {
             };
             let mut record = self.signers.lock().get(&process).cloned().unwrap_or_default();
             for key in record.note(bricks, signers) {
+                let Some((of, at)) = key.find(view) else { continue };
                 let (volume, brick) = (key.volume.as_str(), key.path.as_str());
                 info!(volume, brick, "a brick loads its volfile again to get its signer back");
-                if let Err(error) = self.reload_brick(view, &key, &process).await {
+                if let Err(error) = self.reload_brick(of, at, &process).await {
                     warn!(volume, brick, %error, "a brick was not told to load its volfile");
                 }
             }
@@ -65,15 +57,5 @@ impl Supervisor {
             }
         }
         processes
-    }
-
-    async fn reload_brick(&self, view: &View, key: &BrickKey, process: &Running) -> io::Result<()> {
-        let Some((volume, brick)) = key.find(view) else { return Ok(()) };
-        let mark = self.host.dirs().brick_reload_mark(volume, brick);
-        match volfile_ending(&*self.host, volume, brick).await.is_empty() {
-            true => self.host.write(&mark, b"").await?,
-            false => self.host.unlink(&mark).await?,
-        }
-        self.host.signal(&process.reference(), Signal::Hup).await.map(drop)
     }
 }

@@ -91,6 +91,9 @@ pub struct Supervisor {
     pub(super) launching_ports: Mutex<BTreeSet<u16>>,
     /// Held while a brick looks for a process to share.
     pub(super) multiplexing: tokio::sync::Mutex<()>,
+    /// A process, known by its pid, is made to load a volfile for one leaving brick at a time; and when that began last.
+    pub(super) reloading: Turns<i32>,
+    pub(super) reloaded: Mutex<HashMap<i32, tokio::time::Instant>>,
     pub(super) serving: Serving,
     pub(super) watched: Mutex<HashSet<Running>>,
     pub(super) tasks: Mutex<Vec<AbortOnDropHandle<()>>>,
@@ -127,6 +130,8 @@ impl Supervisor {
             launching: Semaphore::new(LAUNCHES_MAX),
             launching_ports: Mutex::default(),
             multiplexing: tokio::sync::Mutex::default(),
+            reloading: Turns::default(),
+            reloaded: Mutex::default(),
             serving: Serving::default(),
             watched: Mutex::default(),
             tasks: Mutex::default(),

@@ -136,30 +136,3 @@ fn bricks_with_shards_start_with_sharding_alone() {
     field.must(1, "volume start v");
     assert_eq!(field.client.sh(&format!("{mount} && cat /mnt/m/large | wc -c")).out, "10485760\n");
 }
-
-/// The shared process would tell clients the id of the deleted volume.
-#[test]
-fn a_volume_on_former_multiplexed_bricks_shows_all_files() {
-    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
-    field.must(1, "volume set all cluster.brick-multiplex on");
-    let make = |name: &str| {
-        field.must(1, &format!("volume create {name} node{{1,2,3}}:/srv/b/{name} force"));
-        field.must(1, &format!("volume start {name}"));
-    };
-    make("other");
-    make("v");
-    field.mount("v");
-    must(&field.client, "for n in $(seq 30); do echo $n > /mnt/m/f$n; done; umount /mnt/m");
-    field.must(1, "volume stop v");
-    field.must(1, "volume delete v");
-    field.kill(2);
-    field.start(2);
-    field.agree(&[1, 2, 3]).unwrap();
-    make("v");
-    for _ in 0..6 {
-        field.mount("v");
-        assert_eq!(field.client.sh("ls /mnt/m | grep -c ^f; umount /mnt/m").out, "30\n");
-    }
-    let processes = field.each(&[1, 2, 3], |node| field.node(node).sh("pgrep -cx glusterfsd").out);
-    assert_eq!(processes, ["2\n"; 3]);
-}

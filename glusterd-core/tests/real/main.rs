@@ -32,6 +32,7 @@ mod machines;
 mod many_mounts;
 mod members;
 mod motion;
+mod multiplexed;
 mod network;
 mod normal;
 mod on_gluster;

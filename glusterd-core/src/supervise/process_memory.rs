@@ -1,0 +1,58 @@
+//! What a multiplexing process keeps from its bricks for as long as it runs, so that a later brick with other values needs another process.
+//!
+//! - The first volume id that it has seen at a path. It tells that to every client of a later brick there, whom the other bricks then refuse.
+//! - How it listens. Its first brick decides for all whether connections are encrypted, and with which files.
+//!
+//! An empty file `PID.VALUE` in a folder for each of these says it, in memory as the processes are.
+//! Facts: xlators/protocol/server/src/server.c:1535-1557, server-handshake.c:412-425 (v10.3).
+
+use crate::host::Host;
+use crate::model::{Volume, strip_dash_path};
+use std::collections::BTreeSet;
+use std::io::{self, ErrorKind};
+use xxhash_rust::xxh64::xxh64;
+
+fn top(host: &dyn Host) -> String {
+    format!("{}/multiplexed", host.dirs().run)
+}
+
+/// The folders, each with the value that the brick at `path` needs there.
+fn needs(host: &dyn Host, volume: &Volume, path: &str) -> [(String, String); 2] {
+    let is_encrypted = volume.options.is_on("server.ssl");
+    let of_tls = volume.options.iter().filter(|(key, _)| is_encrypted && key.starts_with("ssl."));
+    let of_tls: BTreeSet<(&str, &str)> = of_tls.collect();
+    let listener = xxh64(format!("{is_encrypted} {of_tls:?}").as_bytes(), 0);
+    [
+        (format!("{}/paths/{}", top(host), strip_dash_path(path)), volume.id.to_string()),
+        (format!("{}/listeners", top(host)), format!("{listener:016x}")),
+    ]
+}
+
+/// Notes that the process `pid` carries the volume's brick at `path`.
+pub(super) async fn note(host: &dyn Host, volume: &Volume, path: &str, pid: i32) -> io::Result<()> {
+    host.make_folder_of_root(&top(host)).await?;
+    for (folder, value) in needs(host, volume, path) {
+        host.make_dirs(&folder).await?;
+        host.write(&format!("{folder}/{pid}.{value}"), b"").await?;
+    }
+    Ok(())
+}
+
+/// The processes that keep other values than the volume's brick at `path` needs. They may have ended.
+pub(super) async fn unfit_for(
+    host: &dyn Host,
+    volume: &Volume,
+    path: &str,
+) -> io::Result<BTreeSet<i32>> {
+    let mut unfit = BTreeSet::new();
+    for (folder, value) in needs(host, volume, path) {
+        let names = match host.list(&folder).await {
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            names => names?,
+        };
+        let others =
+            names.iter().filter_map(|name| name.split_once('.')).filter(|it| it.1 != value);
+        unfit.extend(others.filter_map(|(pid, _)| pid.parse::<i32>().ok()));
+    }
+    Ok(unfit)
+}

@@ -1,0 +1,124 @@
+//! Makes a brick load its volfile again though nothing in it has changed: for its signer, and before another brick leaves its process.
+//!
+//! A process of GlusterFS 11 keeps pointers into the brick that has loaded a volfile last. If that brick leaves, the process crashes at the next
+//! change of any of its bricks. Facts: xlators/protocol/server/src/server.c, `server_reconfigure` (v11.1); GlusterFS's issue 3600.
+
+use super::record::Running;
+use super::service::has_bitrot;
+use super::supervisor::Supervisor;
+use crate::host::{Host, Signal};
+use crate::model::{Brick, Volume};
+use crate::options::process_options_apart;
+use crate::store::View;
+use std::io;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// For a process to ask for its volfiles, of which it may have hundreds.
+const FETCH_BOUND: Duration = Duration::from_secs(5);
+const LOOK: Duration = Duration::from_millis(20);
+/// A process does not say when it has loaded what it was given.
+const LOADING: Duration = Duration::from_millis(300);
+
+/// It is there from the request to load the volfile until the brick fetches that.
+fn awaited_mark(host: &dyn Host, volume: &Volume, brick: &Brick) -> String {
+    host.dirs().brick_reload_mark(volume, brick) + "-awaited"
+}
+
+async fn has_empty_line(host: &dyn Host, volume: &Volume, brick: &Brick) -> bool {
+    host.read(&host.dirs().brick_reload_mark(volume, brick), 0).await.is_ok()
+}
+
+/// What is put behind the volfile of a brick of this node that is being fetched: nothing, or an empty line, which makes it another text for the brick.
+pub async fn volfile_ending(host: &dyn Host, volume: &Volume, brick: &Brick) -> &'static [u8] {
+    let awaited = awaited_mark(host, volume, brick);
+    if host.read(&awaited, 0).await.is_ok()
+        && let Err(error) = host.unlink(&awaited).await
+    {
+        tracing::warn!(%error, "{awaited} stays");
+    }
+    if has_empty_line(host, volume, brick).await { b"\n" } else { b"" }
+}
+
+/// A stop waits for its turn for less than this.
+const FORGOTTEN: Duration = Duration::from_secs(600);
+
+impl Supervisor {
+    /// Returns without waiting for it.
+    pub(super) async fn reload_brick(
+        &self,
+        volume: &Volume,
+        brick: &Brick,
+        process: &Running,
+    ) -> io::Result<()> {
+        let mark = self.host.dirs().brick_reload_mark(volume, brick);
+        match has_empty_line(&*self.host, volume, brick).await {
+            false => self.host.write(&mark, b"").await?,
+            true => self.host.unlink(&mark).await?,
+        }
+        self.host.write(&awaited_mark(&*self.host, volume, brick), b"").await?;
+        self.host.signal(&process.reference(), Signal::Hup).await.map(drop)
+    }
+
+    /// For a brick that is about to be attached: the process reads its file from the disk, and would load it again at the next fetch.
+    pub(super) async fn forget_reloads(&self, volume: &Volume, brick: &Brick) {
+        self.unlink(&self.host.dirs().brick_reload_mark(volume, brick)).await;
+    }
+
+    /// Makes a brick that stays in the process the last one to have loaded its volfile. The one that leaves must not be recorded as running.
+    pub(super) async fn reload_before_detach(&self, view: &View, process: &Running) {
+        if view.release.major < 11 {
+            return;
+        }
+        let asked = Instant::now();
+        let _turn = self.reloading.take(&process.pid).await;
+        // One reload does for all bricks that were waiting when it began.
+        if self.reloaded.lock().get(&process.pid).is_some_and(|begun| *begun > asked) {
+            return;
+        }
+        self.reloaded.lock().retain(|_, begun| begun.elapsed() < FORGOTTEN);
+        self.reloaded.lock().insert(process.pid, Instant::now());
+        let Some((volume, brick)) = self.staying_brick(view, process) else { return };
+        let awaited = awaited_mark(&*self.host, volume, brick);
+        let fetched = async {
+            self.reload_brick(volume, brick, process).await?;
+            while self.host.read(&awaited, 0).await.is_ok() {
+                sleep(LOOK).await;
+            }
+            io::Result::Ok(())
+        };
+        match timeout(FETCH_BOUND, fetched).await.unwrap_or_else(|late| Err(late.into())) {
+            Ok(()) => sleep(LOADING).await,
+            Err(error) => {
+                tracing::warn!(%error, path = brick.path, "a brick has not fetched its volfile before another one leaves")
+            }
+        }
+    }
+
+    /// One without bitrot detection if there is one: loading a volfile can cost a process a signer. `None` too if that would change what
+    /// the process applies to the other volumes.
+    fn staying_brick<'v>(
+        &self,
+        view: &'v View,
+        process: &Running,
+    ) -> Option<(&'v Volume, &'v Brick)> {
+        let (records, blocked) = (self.bricks.lock(), view.blocked());
+        let carried = records.iter().filter(|(_, record)| record.state.running() == Some(process));
+        let found = carried.filter_map(|(key, _)| key.find(view));
+        let staying: Vec<_> = found
+            .filter(|(volume, _)| volume.is_started() && !blocked.contains(&volume.name))
+            .collect();
+        let chosen = *staying.iter().min_by_key(|(volume, _)| has_bitrot(volume))?;
+        let apart: Vec<&str> = staying
+            .iter()
+            .flat_map(|(volume, _)| process_options_apart(volume, chosen.0))
+            .collect();
+        if let Some(key) = apart.first() {
+            tracing::warn!(
+                pid = process.pid,
+                "volumes of one process have different values of {key}: stop and start them"
+            );
+        }
+        apart.is_empty().then_some(chosen)
+    }
+}

@@ -1,0 +1,106 @@
+//! A process that carries bricks of several volumes: none of them suffers from what is done to another one.
+
+use super::field::{Backend, Field, Plan, SETTLE};
+use super::former_bricks::{must, refused};
+use super::forming::bricks;
+use super::writer::Writer;
+
+fn make(field: &Field, name: &str) {
+    field.must(1, &format!("volume create {name} node{{1,2,3}}:/srv/b/{name} force"));
+    field.must(1, &format!("volume start {name}"));
+}
+
+/// Three nodes, each with one process for these distributed volumes.
+fn multiplexed(volumes: &[&str]) -> Field {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume set all cluster.brick-multiplex on");
+    volumes.iter().for_each(|name| make(&field, name));
+    assert_eq!(process_counts(&field), [1; 3]);
+    field
+}
+
+fn process_counts(field: &Field) -> Vec<usize> {
+    field.each(&[1, 2, 3], |node| field.node(node).sh("pgrep -x glusterfsd").out.lines().count())
+}
+
+/// The shared process would tell clients the id of the deleted volume.
+#[test]
+fn a_volume_on_former_multiplexed_bricks_shows_all_files() {
+    let field = multiplexed(&["other", "v"]);
+    field.mount("v");
+    must(&field.client, "for n in $(seq 30); do echo $n > /mnt/m/f$n; done; umount /mnt/m");
+    field.must(1, "volume stop v");
+    field.must(1, "volume delete v");
+    field.kill(2);
+    field.start(2);
+    field.agree(&[1, 2, 3]).unwrap();
+    make(&field, "v");
+    for _ in 0..6 {
+        field.mount("v");
+        assert_eq!(field.client.sh("ls /mnt/m | grep -c ^f; umount /mnt/m").out, "30\n");
+    }
+    assert_eq!(process_counts(&field), [2; 3]);
+}
+
+/// The process of GlusterFS 11 would crash at the last change.
+#[test]
+fn a_volume_that_was_changed_last_leaves_its_process() {
+    let field = multiplexed(&["v", "leaving", "other"]);
+    field.mount("v");
+    let (writer, ran) = (Writer::begin(&field.client), bricks(&field));
+    let change = |volume: &str, count: usize| {
+        field.must(1, &format!("volume set {volume} performance.io-thread-count {count}"));
+        // Bricks load it after the command has answered, and free what has left in the background.
+        std::thread::sleep(std::time::Duration::from_secs(2));
+    };
+    change("leaving", 8);
+    field.must(1, "volume stop leaving");
+    field.must(1, "volume delete leaving");
+    (8..11).for_each(|count| change("other", count));
+    assert_eq!(bricks(&field), ran);
+    writer.end(&field.client);
+}
+
+#[test]
+fn root_is_squashed_on_its_own_volume_alone() {
+    let field = multiplexed(&["v", "squashed"]);
+    field.mount("v");
+    let writer = Writer::begin(&field.client);
+    let set = "volume set squashed server.root-squash on";
+    refused(&field, set, "share a process with those of v");
+    for line in [
+        "volume stop squashed",
+        set,
+        "volume start squashed",
+        "volume set v performance.io-thread-count 8",
+    ] {
+        field.must(1, line);
+    }
+    must(
+        &field.client,
+        "mkdir /mnt/s && mount -t glusterfs node1:/squashed /mnt/s && ! touch /mnt/s/of-root",
+    );
+    field.must(1, "volume reset squashed server.root-squash");
+    field
+        .until("root may write", SETTLE, |field| field.client.sh("touch /mnt/s/of-root").exit == 0);
+    writer.end(&field.client);
+}
+
+/// The option has no effect on a process that runs.
+#[test]
+fn an_encrypted_volume_goes_into_no_process_that_listens_without_tls() {
+    let field = multiplexed(&["a", "b"]);
+    for node in field.all() {
+        must(
+            field.node(node),
+            "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=n -keyout /run/key -out /run/pem 2> /dev/null",
+        );
+    }
+    for volume in ["a", "b"] {
+        let files = "ssl.own-cert /run/pem ssl.private-key /run/key ssl.ca-list /run/pem";
+        field.must(1, &format!("volume set {volume} {files} server.ssl on"));
+    }
+    field.must(1, "volume stop b");
+    field.must(1, "volume start b");
+    assert_eq!(process_counts(&field), [2; 3]);
+}
