@@ -72,7 +72,8 @@ fn a_daemon_that_dies_leaves_all_or_nothing() {
     machine.must("volume create w node1:/srv/bound/brick");
     machine.must("volume start w");
     let said = machine.gluster("snapshot create s w");
-    assert!(said.exit != 0 && said.err.contains("bind mount") == on_thin_volumes(), "{said:?}");
+    let why = if on_thin_volumes() { "lies in a bind mount" } else { "is a bind mount" };
+    assert!(said.exit != 0 && said.err.contains(why), "{said:?}");
 }
 
 /// They need device-mapper, which not every machine has.
