@@ -129,7 +129,7 @@ impl Relocation {
         if files.others().next().is_none() && files.volumes.is_empty() && !is_alone {
             (kept.after, kept.has_lost_files) = (Some(LastChange::default()), true);
         } else if is_own_pool {
-            let has_gone = |node: &NodeId| !files.peers.contains_key(node) && *node != me;
+            let has_gone = |node: &NodeId| !files.peers.contains_key(node);
             let gone = records.nodes().into_iter().filter(|(node, _)| has_gone(node));
             kept.returned.extend(gone.filter_map(|(_, names)| names.into_iter().next()));
             kept.revived

@@ -158,6 +158,18 @@ mod tests {
     use super::*;
     use crate::supervise::sample;
 
+    /// A working directory with the files of a session in this state, the session's folder, and its volume.
+    fn left_by_stock(state: &str) -> (tempfile::TempDir, std::path::PathBuf, Volume) {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = dir.path().join("geo-replication/v_node3_sv");
+        std::fs::create_dir_all(&folder).unwrap();
+        std::fs::write(folder.join("monitor.status"), state).unwrap();
+        std::fs::write(folder.join("gsyncd.conf"), "[vars]\nsync-jobs = 5\n\n").unwrap();
+        let mut volume = sample::volume("v", &["/b"]);
+        volume.sessions.push(sample::session("node3::sv"));
+        (dir, folder, volume)
+    }
+
     /// As recorded from a session that runs.
     #[test]
     fn the_configuration_is_gsyncds() {
@@ -197,13 +209,7 @@ mod tests {
     /// Stock's daemon has noted the stop there, and not the start after it.
     #[test]
     fn a_node_without_bricks_does_not_know_how_stock_has_left_a_session() {
-        let dir = tempfile::tempdir().unwrap();
-        let folder = dir.path().join("geo-replication/v_node3_sv");
-        std::fs::create_dir_all(&folder).unwrap();
-        std::fs::write(folder.join("monitor.status"), "Stopped").unwrap();
-        std::fs::write(folder.join("gsyncd.conf"), "[vars]\nsync-jobs = 5\n\n").unwrap();
-        let mut volume = sample::volume("v", &["/b"]);
-        volume.sessions.push(sample::session("node3::sv"));
+        let (dir, _, mut volume) = left_by_stock("Stopped");
         let (mirror, other) = (Mirror::new(dir.path(), None), NodeId::fresh());
         mirror.load_sessions(&mut volume, other);
         let mut session = volume.sessions[0].clone();
@@ -233,13 +239,7 @@ mod tests {
 
     #[test]
     fn what_another_daemon_has_left_is_read() {
-        let dir = tempfile::tempdir().unwrap();
-        let folder = dir.path().join("geo-replication/v_node3_sv");
-        std::fs::create_dir_all(&folder).unwrap();
-        std::fs::write(folder.join("monitor.status"), "Started").unwrap();
-        std::fs::write(folder.join("gsyncd.conf"), "[vars]\nsync-jobs = 5\n\n").unwrap();
-        let mut volume = sample::volume("v", &["/b"]);
-        volume.sessions.push(sample::session("node3::sv"));
+        let (dir, folder, mut volume) = left_by_stock("Started");
         let mirror = Mirror::new(dir.path(), None);
         let load = |volume: &mut Volume| mirror.load_sessions(volume, sample::ME);
         assert_eq!(load(&mut volume), ChangedBesideInfo::default(), "nobody has noted anything");
