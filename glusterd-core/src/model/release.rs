@@ -69,6 +69,16 @@ impl Release {
         self.major >= 11
     }
 
+    /// Whether the quota daemon's inodes have room for the translators of its first volume alone.
+    pub fn sizes_inodes_by_first_volume(self) -> bool {
+        self.major >= 11
+    }
+
+    /// Whether a shared process keeps pointers into the brick that has loaded a volfile last.
+    pub fn keeps_pointers_into_bricks(self) -> bool {
+        self.major >= 11
+    }
+
     /// The highest op-version of a pool in which its programs can take part. 11.0 says the one of 10.
     pub fn op_version_max(self) -> u32 {
         match (self.major, self.minor) {

@@ -318,7 +318,7 @@ impl VolfileSource for MirrorSpecs {
             text.extend(volfile_ending(&*self.host, volume, brick).await);
         }
         let is_quotad = matches!(target, VolfileTarget::Service(volgen::ServiceVolfile::Quotad));
-        if is_quotad && (self.view)().release.major >= 11 {
+        if is_quotad && (self.view)().release.sizes_inodes_by_first_volume() {
             let with_room = volgen::with_room_for_all_volumes(&String::from_utf8_lossy(&text));
             text = with_room.map_or(text, String::into_bytes);
         }

@@ -67,7 +67,7 @@ impl Supervisor {
 
     /// Makes a brick that stays in the process the last one to have loaded its volfile. The one that leaves must not be recorded as running.
     pub(super) async fn reload_before_detach(&self, view: &View, process: &Running) {
-        if view.release.major < 11 {
+        if !view.release.keeps_pointers_into_bricks() {
             return;
         }
         let asked = Instant::now();
