@@ -1,4 +1,5 @@
-//! Calls into daemons over their `-S` sockets, one connection kept per socket.
+//! Calls into daemons over their `-S` sockets. One connection is kept per socket, and one more for STATUS: clients can make its answer so long
+//! that the connection is ended, and a call that stops a brick or lifts a barrier must not be lost with it.
 //!
 //! The end of a connection means nothing here: a process is watched by its descriptor.
 
@@ -45,19 +46,21 @@ pub trait ProcessClient: fmt::Debug + Send + Sync + 'static {
 /// Unix sockets of this machine.
 #[derive(Debug, Default)]
 pub struct SocketClient {
-    open: Mutex<HashMap<String, Client>>,
+    /// By socket, and whether it is the connection for STATUS.
+    open: Mutex<HashMap<(String, bool), Client>>,
 }
 
 impl SocketClient {
-    async fn client(&self, socket: &str) -> Result<Client, CallError> {
-        if let Some(client) = self.open.lock().get(socket).filter(|client| !client.is_closed()) {
+    async fn client(&self, socket: &str, procedure: BrickProc) -> Result<Client, CallError> {
+        let key = (socket.to_owned(), procedure == BrickProc::STATUS);
+        if let Some(client) = self.open.lock().get(&key).filter(|client| !client.is_closed()) {
             return Ok(client.clone());
         }
         let client = Client::connect(&Endpoint::Unix(socket.into()), CONNECT_BOUND).await?;
         let mut open = self.open.lock();
         // Closed ones go whenever one comes: the map stays as large as there are daemons.
         open.retain(|_, known| !known.is_closed());
-        open.insert(socket.to_owned(), client.clone());
+        open.insert(key, client.clone());
         Ok(client)
     }
 }
@@ -67,10 +70,39 @@ impl ProcessClient for SocketClient {
     async fn call(&self, socket: &str, call: ProcessCall) -> Result<BrickAnswer, CallError> {
         let ProcessCall { procedure, name, input, dict, bound } = call;
         let (op, dict) = (procedure.0.cast_signed(), encode_or_nothing(&dict));
-        BrickOpReq { name, op, input, dict }.send(&self.client(socket).await?, bound).await
+        BrickOpReq { name, op, input, dict }
+            .send(&self.client(socket, procedure).await?, bound)
+            .await
     }
 
     async fn listener(&self, socket: &str) -> Option<i32> {
         tokio::net::UnixStream::connect(socket).await.ok()?.peer_cred().ok()?.pid()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    #[tokio::test]
+    async fn a_status_that_is_too_long_ends_no_other_call() {
+        let dir = tempfile::tempdir().unwrap();
+        let socket = dir.path().join("s").to_str().unwrap().to_owned();
+        let (listener, client) =
+            (tokio::net::UnixListener::bind(&socket).unwrap(), SocketClient::default());
+        let others = client.client(&socket, BrickProc::TERMINATE).await.unwrap();
+        let status = ProcessCall::new(BrickProc::STATUS, "/b", Dict::new(), CONNECT_BOUND);
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                tokio::spawn(async move {
+                    stream.read_u32().await?;
+                    stream.write_u32(u32::MAX).await?;
+                    stream.read_to_end(&mut Vec::new()).await
+                });
+            }
+        });
+        assert!(matches!(client.call(&socket, status).await, Err(CallError::Disconnected)));
+        assert!(!others.is_closed());
     }
 }
