@@ -22,6 +22,9 @@ const BRICK_LOOKS: &[BrickProc] = &[BrickProc::XLATOR_INFO, BrickProc::STATUS];
 const SERVICE_LOOKS: &[BrickProc] =
     &[BrickProc::XLATOR_OP, BrickProc::NODE_STATUS, BrickProc::NODE_BITROT];
 
+/// The longest response other than a dict: that of a node which knows later versions of volumes with 40,000 bricks.
+const LIST_BYTES_MAX: usize = 8 << 20;
+
 impl NodeRequest {
     /// Whether a member may also ask it that is known by its address alone.
     pub fn only_looks(&self) -> bool {
@@ -75,13 +78,19 @@ impl LocalNode {
         let patience = bounded(request, until).saturating_duration_since(Instant::now());
         let failed = |why: &str| silent(node, &format!("{UNASKED}: {why}"));
         match self.member_client.ask(view.me, peer, text, patience).await {
-            Ok(text) => {
-                serde_json::from_str(&text).unwrap_or_else(|_| failed("its answer cannot be read"))
-            }
+            Ok(text) => read_response(&text).unwrap_or_else(failed),
             Err(Unanswered::Away) => silent(node, GONE),
             Err(Unanswered::Failed(why)) => failed(&why),
         }
     }
+}
+
+/// Whoever has a member's address can answer. A dict takes less memory than its text, and a list of empty strings eight times as much.
+fn read_response(text: &str) -> Result<NodeResponse, &'static str> {
+    if text.len() > LIST_BYTES_MAX && !text.starts_with(r#"{"Dict":"#) {
+        return Err("its answer is too long");
+    }
+    serde_json::from_str(text).map_err(|_| "its answer cannot be read")
 }
 
 /// Asks other nodes without the coordination service. That keeps former revisions of all messages, so whoever can
@@ -133,6 +142,15 @@ mod tests {
     use super::super::request::{CallBrick, CallService, ChangeIdentity, GetStatus};
     use super::*;
     use uuid::Uuid;
+
+    #[test]
+    fn only_a_dict_may_be_long() {
+        let read =
+            |sent: NodeResponse| read_response(&serde_json::to_string(&sent).unwrap()).is_ok();
+        assert!(read(NodeResponse::Dict(vec![200; LIST_BYTES_MAX / 4])));
+        assert!(read(NodeResponse::Places(vec![String::new(); 9])));
+        assert!(!read(NodeResponse::Places(vec!["x".repeat(LIST_BYTES_MAX)])));
+    }
 
     #[test]
     fn what_changes_something_needs_the_coordination_service() {
