@@ -10,8 +10,8 @@ use super::set::question;
 use crate::health::DisconnectedMount;
 use crate::model::{DefragStatus, NodeId, Refusal, Task, TaskKind, Volume};
 use crate::ops::{
-    BlameEmpty, ExpectBricks, FindRebalance, GetOptionFacts, MarkBricks, MarkEmpty, NodeError,
-    PlanContext,
+    BlameEmpty, ExpectBricks, FindRebalance, FindRebalancing, GetOptionFacts, MarkBricks,
+    MarkEmpty, NodeError, PlanContext,
 };
 use crate::options::{Needs, NodeFacts};
 use crate::volgen::{Spec, Wire, graph};
@@ -158,7 +158,30 @@ pub async fn refuse_former_task(cx: &PlanContext<'_>, volume: &Volume) -> Result
         nodes = found.iter().map(|(node, _)| *node).collect();
         tokio::time::sleep(PAUSE).await;
     }
-    Ok(())
+    refuse_task_without_daemon(cx, volume).await
+}
+
+/// A process whose daemon is away is not told to stop. It is connected to all bricks, so the other nodes can tell it from a machine that is
+/// off. Waits up to 10 seconds.
+async fn refuse_task_without_daemon(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
+    let away = volume.bricks.iter().find(|brick| !cx.view.alive.contains(&brick.node));
+    let Some(away) = away else { return Ok(()) };
+    let (request, begun) = (FindRebalancing { volume: volume.name.to_string() }, Instant::now());
+    loop {
+        let found = cx.ask_all(holders(cx.view, volume), request.clone()).await;
+        let mut found = found.into_iter().filter_map(|(_, it)| it.ok()).flatten();
+        let Some(address) = found.next() else { return Ok(()) };
+        if begun.elapsed() >= TASK_END_TIME {
+            // The first two sentences are stock's.
+            return Err(Refusal::staged(format!(
+                "Rebalance is in progress. Please retry after completion. A rebalance process at {address} is connected to the bricks, and \
+                 cannot be stopped while glusterd on {} is away. Bring that back, or end the process. Bricks forget a machine that \
+                 is off within a minute.",
+                away.host
+            )));
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
 }
 
 /// A task that begins now; the arguments are its fields.

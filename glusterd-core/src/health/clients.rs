@@ -24,7 +24,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const CLIENTS: u32 = 2;
 /// What mounts and programs with the library call themselves; the pool's own daemons have other names. The third is a
 /// mount that was made without `mount.glusterfs`.
-const MOUNTS: [&str; 3] = ["fuse", "gfapi", "unknown"];
+const MOUNTS: &[&str] = &["fuse", "gfapi", "unknown"];
 
 /// Machines with mounts, at a brick, during the last rounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,6 +96,19 @@ pub async fn mounting_machines(
     volume: &Volume,
     brick: &Brick,
 ) -> Option<BTreeSet<String>> {
+    Some(machines(&list_clients(supervisor, volume, brick).await?, MOUNTS))
+}
+
+/// The same for rebalance processes.
+pub async fn rebalancing_machines(
+    supervisor: &Supervisor,
+    volume: &Volume,
+    brick: &Brick,
+) -> Option<BTreeSet<String>> {
+    Some(machines(&list_clients(supervisor, volume, brick).await?, &["rebalance"]))
+}
+
+async fn list_clients(supervisor: &Supervisor, volume: &Volume, brick: &Brick) -> Option<Dict> {
     let running = supervisor.brick(&volume.name, &brick.path)?;
     let mut input = Dict::new();
     input.set_int("cmd", CLIENTS);
@@ -105,20 +118,20 @@ pub async fn mounting_machines(
     let call = supervisor.call(Some(running), &brick.path, BrickProc::STATUS, "", input);
     let answer = timeout(ANSWER_TIMEOUT, call).await.ok()?.ok()?;
     // A brick without any client answers with an error (seen on 10.3).
-    Some(machines(&answer.output))
+    Some(answer.output)
 }
 
 /// Not connections: a mount has two to some bricks while it has bricks from before a change and from after it.
-fn machines(answer: &Dict) -> BTreeSet<String> {
+/// `kinds`: how the names of the clients begin.
+fn machines(answer: &Dict, kinds: &[&str]) -> BTreeSet<String> {
     let count: u32 = answer.int("clientcount").unwrap_or(0);
     let client = |i: u32| {
-        let name = answer.str(&format!("client{i}.name"))?;
+        let name = answer.lossy_str(&format!("client{i}.name"))?;
         Some((name, answer.str(&format!("client{i}.hostname"))?))
     };
-    let mounts = (0..count)
+    (0..count)
         .map_while(client)
-        .filter(|(name, _)| MOUNTS.iter().any(|kind| name.starts_with(kind)));
-    mounts
+        .filter(|(name, _)| kinds.iter().any(|kind| name.starts_with(kind)))
         .map(|(_, at)| at.rsplit_once(':').map_or(at, |(machine, _)| machine).to_owned())
         .collect()
 }
@@ -149,10 +162,21 @@ mod tests {
             answer.set_str(format!("client{i}.name"), name);
             answer.set_str(format!("client{i}.hostname"), at);
         }
-        assert_eq!(machines(&answer).len(), 2);
+        assert_eq!(machines(&answer, MOUNTS).len(), 2);
         // A count alone makes nobody look for millions of names.
         answer.set_int("clientcount", u32::MAX);
-        assert_eq!(machines(&answer).len(), 2);
+        assert_eq!(machines(&answer, MOUNTS).len(), 2);
+    }
+
+    #[test]
+    fn a_name_that_is_not_utf8_hides_no_client() {
+        let mut answer = Dict::new();
+        answer.set_int("clientcount", 2u32);
+        for (i, name) in [&b"fuse.\xff\0"[..], b"fuse\0"].into_iter().enumerate() {
+            answer.set_bytes(format!("client{i}.name"), name);
+            answer.set_str(format!("client{i}.hostname"), format!("10.0.0.{i}:7"));
+        }
+        assert_eq!(machines(&answer, MOUNTS).len(), 2);
     }
 
     #[test]

@@ -19,7 +19,7 @@ mod stalls;
 mod symptoms;
 mod trend;
 
-pub use clients::{ClientCounter, MountsByBrick, mounting_machines};
+pub use clients::{ClientCounter, MountsByBrick, mounting_machines, rebalancing_machines};
 pub use finding::{Finding, HEAL_WAITS, PoolHealth, Severity};
 pub use follow::HealthView;
 pub use keyless::KeylessMember;

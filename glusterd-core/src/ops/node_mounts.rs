@@ -2,7 +2,7 @@
 
 use super::node::{ConnectedClient, LocalNode, no_such_volume};
 use super::request::FindMounts;
-use crate::health::{MountsByBrick, mounting_machines};
+use crate::health::{MountsByBrick, mounting_machines, rebalancing_machines};
 use crate::model::{NodeId, Refusal, Volume};
 use crate::volgen::{Spec, VolfileTarget, lookup};
 use futures_util::future::join_all;
@@ -48,6 +48,16 @@ impl LocalNode {
             Some((brick.path.clone(), mounting_machines(&self.supervisor, volume, brick).await?))
         });
         Ok(join_all(asked).await.into_iter().flatten().collect())
+    }
+
+    /// Addresses of the machines whose rebalance processes are connected to a brick of the volume here.
+    pub(super) async fn find_rebalancing(&self, volume: &str) -> Result<BTreeSet<String>, Refusal> {
+        let view = self.store.view();
+        let volume = view.volume(volume).ok_or_else(no_such_volume)?;
+        let asked = volume
+            .local_bricks(view.me)
+            .map(|(_, brick)| rebalancing_machines(&self.supervisor, volume, brick));
+        Ok(join_all(asked).await.into_iter().flatten().flatten().collect())
     }
 
     /// Addresses, and this node's uuid for clients that come by its socket or by loopback.

@@ -212,6 +212,8 @@ requests! {{
     FindStranded: FindStranded { volume: String, } -> BTreeSet<String>;
     /// Name the pid of the volume's rebalance process here, also if its task was stopped.
     FindRebalance: FindRebalance { volume: String, } -> Option<String>;
+    /// Which machines have a rebalance process at the volume's bricks here?
+    FindRebalancing: FindRebalancing { volume: String, } -> BTreeSet<String>;
     /// Which of the volumes with these ids does the node know in a later version? None, if it uses the coordination service with the
     /// id `unless_in`.
     NewerVolumes: FindNewerVolumes { versions: BTreeMap<Uuid, u32>, unless_in: Option<Uuid>, } -> Vec<VolumeBricks>;

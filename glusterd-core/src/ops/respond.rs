@@ -79,6 +79,7 @@ impl LocalNode {
             NodeRequest::FindServed(r) => response(r, Ok(self.find_served(&r.volume))),
             NodeRequest::FindStranded(r) => response(r, Ok(self.find_stranded(&r.volume))),
             NodeRequest::FindRebalance(r) => response(r, self.find_rebalance(&r.volume).await),
+            NodeRequest::FindRebalancing(r) => response(r, self.find_rebalancing(&r.volume).await),
             NodeRequest::FindUnhealed(r) => response(r, self.find_unhealed(r).await),
             NodeRequest::FragmentVersions(r) => response(r, self.fragment_versions(r).await),
             NodeRequest::FindOpenFile(r) => response(r, Ok(self.find_open_file(r).await)),

@@ -20,6 +20,7 @@
 //! Facts: libglusterfs/src/dict.c:2978-3330 (v10.3).
 
 use indexmap::IndexMap;
+use std::borrow::Cow;
 use std::fmt;
 use uuid::Uuid;
 
@@ -90,6 +91,11 @@ impl Dict {
     /// Text up to its first NUL; `None` when absent or not UTF-8.
     pub fn str(&self, key: &str) -> Option<&str> {
         std::str::from_utf8(up_to_nul(self.bytes(key)?)).ok()
+    }
+
+    /// Text that others choose, as the name of a client or a file: what is not UTF-8 is replaced. `None` only when absent.
+    pub fn lossy_str(&self, key: &str) -> Option<Cow<'_, str>> {
+        Some(String::from_utf8_lossy(up_to_nul(self.bytes(key)?)))
     }
 
     /// An integer in C's notation (decimal, `0x…`, `0…` octal) that fits `T`; else `None`.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::field::{Backend, CLIENT, FLOATING, Field, Plan, SETTLE};
+use super::former_bricks::{must, refused, with_mounted};
 use super::sandbox::{Kind, Sandbox};
 use super::writer::Writer;
 
@@ -733,4 +734,24 @@ fn a_daemon_that_is_killed_while_it_marks_a_brick_leaves_its_store_free() {
     field.start(1);
     let set = "volume set v user.mark after";
     field.until(set, Duration::from_secs(30), |field| field.gluster(1, set).exit == 0);
+}
+
+/// That process could move a file to the leaving brick after its files were listed.
+#[test]
+fn no_removal_begins_beside_a_rebalance_process_whose_daemon_is_away() {
+    let field = with_mounted("volume create v node{1,2,3}:/srv/b/v force");
+    must(&field.client, "mkdir /mnt/m/d{1..200}");
+    let freeze = "timeout 60 sh -c 'until grep -qs \"fixing the layout\" /var/log/glusterfs/v-rebalance.log; do sleep 0.02; done' && \
+        kill -STOP $(cat /var/lib/glusterd/vols/v/rebalance/*.pid)";
+    field.each(&[1, 3], |node| match node {
+        1 => drop(field.must(1, "volume rebalance v start")),
+        _ => must(field.node(3), freeze),
+    });
+    field.kill(3);
+    field.until("node3 is missed", SETTLE, |field| field.connected(1) == 1);
+    field.must(1, "volume rebalance v stop");
+    let remove = "volume remove-brick v node2:/srv/b/v start";
+    refused(&field, remove, "cannot be stopped while glusterd on node3 is away");
+    must(field.node(3), "kill -KILL $(cat /var/lib/glusterd/vols/v/rebalance/*.pid)");
+    field.must(1, remove);
 }
