@@ -173,9 +173,10 @@ fn node_rows(dict: &Dict, node: u32, reply: &mut Dict) {
     // A scrubber keeps what is damaged as total and as numbered entries.
     let errors: u32 = dict.int("total-count").or(dict.int("error-count")).unwrap_or(0);
     reply.set_int(format!("error-count-{node}"), errors);
-    for at in 0..errors {
-        if let Some(text) = dict.str(&format!("quarantine-{at}")) {
-            reply.set_str(format!("quarantine-{at}-{node}"), text);
+    for at in (0..errors).take(dict.len()) {
+        // The entry has the file's path, which need not be UTF-8.
+        if let Some(entry) = dict.bytes(&format!("quarantine-{at}")) {
+            reply.set_bytes(format!("quarantine-{at}-{node}"), entry);
         }
     }
 }
@@ -187,6 +188,15 @@ mod tests {
     use crate::ops::NodeResponse;
     use crate::ops::scripted::ScriptedNodes;
     use crate::supervise::sample::{self, ME, OTHER};
+
+    #[test]
+    fn a_corrupted_file_is_listed_whatever_its_name_and_the_count() {
+        let (mut answer, mut reply) = (Dict::new(), Dict::new());
+        answer.set_int("total-count", u32::MAX);
+        answer.set_bytes("quarantine-0", b"/caf\xe9\0");
+        node_rows(&answer, 1, &mut reply);
+        assert_eq!(reply.bytes("quarantine-0-1"), answer.bytes("quarantine-0"));
+    }
 
     #[test]
     fn a_node_without_a_scrubber_is_left_out() {

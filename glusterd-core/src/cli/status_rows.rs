@@ -98,11 +98,11 @@ pub fn add_clients(answer: &Dict, reply: &mut Dict) {
         ["fuse", "gfapi", "rebalance", "glustershd", "quotad", "snapd"].map(|kind| (kind, 0));
     for i in 0..count {
         let key = format!("client{i}.name");
-        let Some(name) = answer.str(&key) else { return };
+        let Some(name) = answer.lossy_str(&key) else { return };
         if let Some(kind) = kinds.iter_mut().find(|(kind, _)| name.starts_with(kind)) {
             kind.1 += 1;
         }
-        reply.set_str(key, name);
+        reply.set_str(key, &*name);
     }
     for (kind, count) in kinds.into_iter().filter(|(_, count)| *count > 0) {
         reply.set_int(format!("{kind}-count"), count);

@@ -38,7 +38,7 @@ pub struct ScrubReport {
 pub async fn status(_: WithToken, read: VolumeToRead) -> JsonResult<Vec<ScrubReport>> {
     let reply = read.pool.look(&given(&read.volume.name, form::STATUS, "scrub status")).await?;
     let report = |node: usize| {
-        let text = |key: &str| reply.str(&format!("{key}-{node}")).map(str::to_owned);
+        let text = |key: &str| reply.lossy_str(&format!("{key}-{node}")).map(String::from);
         let number = |key: &str| reply.int::<u64>(&format!("{key}-{node}")).unwrap_or(0);
         Some(ScrubReport {
             node: text("node-uuid")?.parse().ok()?,

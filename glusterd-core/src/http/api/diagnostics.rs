@@ -44,7 +44,7 @@ pub async fn clients(read: VolumeToRead) -> JsonResult<Vec<BrickConnection>> {
             Some(BrickConnection {
                 brick: brick.spec().to_string(),
                 address: reply.str(&key("hostname"))?.to_owned(),
-                kind: reply.str(&key("name")).map(str::to_owned),
+                kind: reply.lossy_str(&key("name")).map(String::from),
                 bytes_read: reply.int(&key("bytesread")).unwrap_or(0),
                 bytes_written: reply.int(&key("byteswrite")).unwrap_or(0),
                 op_version: reply.int(&key("opversion")),
@@ -99,7 +99,7 @@ pub async fn internals(
     let bricks = read.volume.bricks.iter().enumerate().map(|(index, brick)| {
         let prefix = format!("brick{index}.");
         let values = reply.iter().filter_map(|(key, _)| {
-            Some((key.strip_prefix(&prefix)?.to_owned(), reply.str(key)?.to_owned()))
+            Some((key.strip_prefix(&prefix)?.to_owned(), reply.lossy_str(key)?.into_owned()))
         });
         BrickInternals { brick: brick.spec().to_string(), values: values.collect() }
     });
@@ -176,5 +176,5 @@ pub async fn clear_locks(
         .with("type", kind)
         .with_some("opts", only);
     let reply = volume.give(given).await?;
-    Ok(Json(reply.str("lk-summary").unwrap_or_default().lines().map(str::to_owned).collect()))
+    Ok(Json(reply.lossy_str("lk-summary").unwrap_or_default().lines().map(str::to_owned).collect()))
 }

@@ -165,9 +165,7 @@ pub async fn top(
     let file = |brick: usize, rank: usize| {
         Some(TopFile {
             brick: reply.str(&format!("{brick}-brick"))?.to_owned(),
-            path: String::from_utf8_lossy(reply.bytes(&format!("{brick}-filename-{rank}"))?)
-                .trim_end_matches('\0')
-                .to_owned(),
+            path: reply.lossy_str(&format!("{brick}-filename-{rank}"))?.into_owned(),
             calls: reply.int(&format!("{brick}-value-{rank}"))?,
         })
     };
