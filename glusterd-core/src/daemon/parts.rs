@@ -286,7 +286,7 @@ fn written_down(
 
 fn specs(local: Arc<LocalNode>, members: Arc<Members>, reports: mpsc::Sender<Dict>) -> MirrorSpecs {
     let (store, converger) = (local.store.clone(), local.converger.clone());
-    let (supervisor, node) = (local.supervisor.clone(), local.clone());
+    let (supervisor, node, holder) = (local.supervisor.clone(), local.clone(), converger.clone());
     MirrorSpecs {
         has_mount: Arc::new(move |volume, ip| {
             let node = node.clone();
@@ -298,6 +298,7 @@ fn specs(local: Arc<LocalNode>, members: Arc<Members>, reports: mpsc::Sender<Dic
             let supervisor = supervisor.clone();
             Box::pin(async move { supervisor.why_outdated(me, &volume).await })
         }),
+        is_growing: Arc::new(move |volume| holder.held_at(&volume.name).is_some()),
         view: Arc::new(move || converger.with_kept(&store.view())),
         catch_up: Arc::new(move || {
             let local = local.clone();

@@ -162,7 +162,7 @@ impl Converger {
             };
             started = true;
             last.iter().for_each(|last| self.removed.note(last, &view));
-            let report = self.write(written.clone(), &view).await;
+            let report = self.write(written.clone(), &view, joined(last.as_deref(), &view)).await;
             let is_damaged = report.as_ref().is_none_or(|report| !report.damage.is_empty());
             damaged = report.as_ref().map_or(changed.clone(), |report| report.damaged.clone());
             if last.as_ref().is_some_and(|last| last.revision > view.revision) {
@@ -200,10 +200,16 @@ impl Converger {
     }
 
     /// Writes the files of the view, and announces them once they can be read. `None`: nobody knows which
-    /// were written.
-    async fn write(self: &Arc<Self>, old: Option<Arc<View>>, view: &Arc<View>) -> Option<Report> {
+    /// were written. `grown`: volumes, and their versions, whose new bricks have yet to start.
+    async fn write(
+        self: &Arc<Self>,
+        old: Option<Arc<View>>,
+        view: &Arc<View>,
+        grown: BTreeMap<VolumeName, u32>,
+    ) -> Option<Report> {
         let _one_writer = self.writing.lock().await;
-        let held = joined(old.as_deref(), view);
+        let is_held = !grown.is_empty();
+        self.held.add(grown);
         let (this, new) = (self.clone(), view.clone());
         let written = tokio::task::spawn_blocking(move || {
             if new.freshness == Freshness::Current {
@@ -213,7 +219,7 @@ impl Converger {
         });
         match written.await {
             Ok(report) => {
-                self.after_writing(&report, &held);
+                self.after_writing(&report, is_held);
                 Some(report)
             }
             // The daemon stops before it has begun; the next one writes them.
@@ -225,20 +231,16 @@ impl Converger {
         }
     }
 
-    /// `held`: volumes, and their versions, whose new bricks have yet to start.
-    fn after_writing(self: &Arc<Self>, report: &Report, held: &BTreeMap<VolumeName, u32>) {
+    /// `is_held`: the files have new bricks that have yet to start.
+    fn after_writing(self: &Arc<Self>, report: &Report, is_held: bool) {
         self.flush_later();
         for damage in &report.damage {
             tracing::error!(path = %damage.path.display(), reason = damage.reason, "file not written");
             self.supervisor.notify_of_unwritten(&damage.path);
         }
-        match (report.changed_volfiles(), held.is_empty()) {
-            (true, true) => {
-                self.healers_wait.store(true, Ordering::Relaxed);
-                (self.announce)(Readers::Others);
-            }
-            (true, false) => self.held.add(held.clone()),
-            (false, _) => {}
+        if report.changed_volfiles() && !is_held {
+            self.healers_wait.store(true, Ordering::Relaxed);
+            (self.announce)(Readers::Others);
         }
     }
 
@@ -353,7 +355,7 @@ impl Converger {
         let observe = move || this.mirror.observe(release, &volume, &observed);
         let written = tokio::task::spawn_blocking(observe);
         if let Ok(report) = written.await {
-            self.after_writing(&report, &BTreeMap::new());
+            self.after_writing(&report, false);
         }
     }
 }

@@ -6,7 +6,7 @@
 //! bricks are there.
 
 use crate::model::{Volume, VolumeName};
-use crate::store::View;
+use crate::store::{Freshness, View};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,8 +37,10 @@ impl Held {
 }
 
 /// Running volumes that grow by whole subvolumes, wherever the bricks are. Of a new copy clients are
-/// told at once: what they write without knowing it, it misses, and nobody would remember.
+/// told at once: what they write without knowing it, it misses, and nobody would remember. So they are by a node that was away meanwhile,
+/// since the command is over.
 pub(super) fn joined(old: Option<&View>, new: &View) -> BTreeMap<VolumeName, u32> {
+    let old = old.filter(|old| [old.freshness, new.freshness] == [Freshness::Current; 2]);
     let grows = |volume: &&Arc<Volume>| {
         let before = old.and_then(|old| old.volumes.get(&volume.name));
         before.filter(|old| old.is_started()).is_some_and(|old| {

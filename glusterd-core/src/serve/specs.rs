@@ -46,6 +46,8 @@ const WAYS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A node that has just started has caught up with the coordination service by then.
 const OUTDATED_TIMEOUT: Duration = Duration::from_secs(10);
+/// New sets are announced 20 seconds after this node's own bricks have started at the latest.
+const GROWTH_TIMEOUT: Duration = Duration::from_secs(30);
 const OUTDATED_PAUSE: Duration = Duration::from_millis(200);
 
 /// Anybody can ask for a volfile, so filters run for one request at a time.
@@ -68,6 +70,9 @@ pub type FindMount =
 pub type WhyOutdated =
     Arc<dyn Fn(NodeId, Arc<Volume>) -> BoxFuture<'static, Option<String>> + Send + Sync>;
 
+/// Whether the volume has new sets of bricks that clients are not told of yet.
+pub type IsGrowing = Arc<dyn Fn(&Volume) -> bool + Send + Sync>;
+
 /// A [`VolfileSource`] on this node's mirror.
 #[derive(derive_more::Debug)]
 #[debug("MirrorSpecs({host:?})")]
@@ -79,6 +84,7 @@ pub struct MirrorSpecs {
     pub host: Arc<dyn Host>,
     pub mirror: Mirror,
     pub why_outdated: WhyOutdated,
+    pub is_growing: IsGrowing,
     pub address_owner: FindAddressOwner,
     pub has_mount: FindMount,
     /// Takes what rebalance processes say; when it is full a report is lost, which costs
@@ -130,6 +136,39 @@ impl MirrorSpecs {
         }
     }
 
+    /// The volume, if the id is of its volfile for clients.
+    fn client_volume(&self, id: &str) -> Option<Arc<Volume>> {
+        match self.look_up(id, false)? {
+            VolfileTarget::Volume { volume, spec: volgen::Spec::Client { .. }, .. } => Some(volume),
+            _ => None,
+        }
+    }
+
+    /// With its text. Waits while the volume's new sets start: a client that knew them could not make files there, or would make some
+    /// that keep the sets from being taken back.
+    async fn read_target(
+        &self,
+        id: &str,
+        from: &Connection,
+        op_version_max: u32,
+    ) -> Option<(VolfileTarget, Vec<u8>)> {
+        let until = Instant::now() + GROWTH_TIMEOUT;
+        let waits = || {
+            Instant::now() < until
+                && self.client_volume(id).is_some_and(|it| (self.is_growing)(&it))
+        };
+        loop {
+            while waits() {
+                sleep(OUTDATED_PAUSE).await;
+            }
+            let target = self.target(id, self.reader(from).await).await?;
+            let text = self.text(&target, self.locate(&target).0, op_version_max).await?;
+            if !waits() {
+                return Some((target, text));
+            }
+        }
+    }
+
     /// Waits while the id is of a client's volfile with bricks that are out of date.
     ///
     /// # Errors
@@ -137,11 +176,7 @@ impl MirrorSpecs {
     async fn await_current(&self, id: &str) -> Result<(), String> {
         let until = tokio::time::Instant::now() + OUTDATED_TIMEOUT;
         loop {
-            let Some(VolfileTarget::Volume { volume, spec: volgen::Spec::Client { .. }, .. }) =
-                self.look_up(id, false)
-            else {
-                return Ok(());
-            };
+            let Some(volume) = self.client_volume(id) else { return Ok(()) };
             let Some(why) = (self.why_outdated)((self.view)().me, volume).await else {
                 return Ok(());
             };
@@ -311,9 +346,8 @@ impl VolfileSource for MirrorSpecs {
             from.close();
             return None;
         }
-        let target = self.target(id, self.reader(from).await).await?;
-        let (path, pid_file) = self.locate(&target);
-        let mut text = self.text(&target, path, op_version_max).await?;
+        let (target, mut text) = self.read_target(id, from, op_version_max).await?;
+        let (_, pid_file) = self.locate(&target);
         if let Some((volume, brick)) = brick_of(&target) {
             text.extend(volfile_ending(&*self.host, volume, brick).await);
         }
@@ -460,6 +494,7 @@ mod tests {
                 host,
                 mirror,
                 why_outdated: Arc::new(|_, _| Box::pin(async { None })),
+                is_growing: Arc::new(|_| false),
                 address_owner,
                 has_mount: Arc::new(|_, _| Box::pin(async { Some(false) })),
                 reports,

@@ -755,3 +755,29 @@ fn no_removal_begins_beside_a_rebalance_process_whose_daemon_is_away() {
     must(field.node(3), "kill -KILL $(cat /var/lib/glusterd/vols/v/rebalance/*.pid)");
     field.must(1, remove);
 }
+
+/// It would make folders that the new brick lacks, and files that keep a set which does not start from being taken back.
+#[test]
+fn a_mount_that_is_made_during_add_brick_waits_for_the_new_sets() {
+    let field = with_mounted("volume create v node{1,2}:/srv/b/v force");
+    let writer = Writer::begin(&field.client);
+    must(
+        field.node(3),
+        "mkdir /srv/slow && cp /usr/sbin/glusterfsd /srv/slow && \
+         printf '#!/bin/sh\\nsleep 6; exec /srv/slow/glusterfsd \"$@\"\\n' > /srv/slow/late && chmod +x /srv/slow/late && \
+         mount --bind /srv/slow/late /usr/sbin/glusterfsd",
+    );
+    field.each(&[1, 2], |node| match node {
+        1 => drop(field.must(1, "volume add-brick v node3:/srv/b/v force")),
+        _ => {
+            let volfile = "grep -q node3 /var/lib/glusterd/vols/v/v.tcp-fuse.vol";
+            field.until("the volfile has it", SETTLE, |field| field.node(2).sh(volfile).exit == 0);
+            must(
+                &field.client,
+                "mkdir /mnt/n && mount -t glusterfs node2:/v /mnt/n && mkdir /mnt/n/made",
+            );
+        }
+    });
+    must(field.node(3), "test -d /srv/b/v/made");
+    writer.end(&field.client);
+}
