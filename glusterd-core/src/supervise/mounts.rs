@@ -33,7 +33,7 @@ impl Supervisor {
         let Some(volume) = volume else { return Ok(()) };
         let bricks = own_mounts(volume, view.me);
         if volume.snapshot.is_none() {
-            self.end_bricks_of_snapshot(volume, &bricks).await;
+            self.end_bricks_of_snapshot(view, volume, &bricks).await;
         }
         let mount = |brick| self.mount_brick(view, volume, brick);
         first_error(join_all(bricks.into_iter().map(mount)).await)
@@ -41,14 +41,14 @@ impl Supervisor {
 
     /// Where an active snapshot was restored while no daemon ran here, its bricks run on in what are the volume's
     /// now. Those that this daemon knows are ended with the snapshot's volume.
-    async fn end_bricks_of_snapshot(&self, volume: &Volume, bricks: &[&Brick]) {
+    async fn end_bricks_of_snapshot(&self, view: &View, volume: &Volume, bricks: &[&Brick]) {
         let known: BTreeSet<String> = {
             let bricks = self.bricks.lock();
             let others = bricks.keys().filter(|key| key.volume != volume.name);
             others.map(|key| key.path.clone()).collect()
         };
         let unknown = bricks.iter().copied().filter(|brick| !known.contains(&brick.path));
-        self.end_forgotten(&unknown.collect::<Vec<_>>()).await;
+        self.end_forgotten(view, &unknown.collect::<Vec<_>>()).await;
     }
 
     /// The brick is the volume's from then on, whose it was before.
@@ -126,7 +126,7 @@ impl Supervisor {
                 tracing::warn!(%volume, text, "a brick of a removed snapshot");
             }
         }
-        self.end_forgotten(&bricks).await;
+        self.end_forgotten(view, &bricks).await;
         first_error(join_all(bricks.into_iter().map(|brick| self.remove_brick(brick))).await)
     }
 
@@ -148,7 +148,7 @@ impl Supervisor {
 
     /// Ends bricks of a snapshot that is no more which an earlier daemon started, and takes the folder of their pid files
     /// away. The snapshot's name is known to that folder alone.
-    async fn end_forgotten(&self, bricks: &[&Brick]) {
+    async fn end_forgotten(&self, view: &View, bricks: &[&Brick]) {
         let Some(id) = bricks.first().and_then(|brick| Dirs::id_of_snapshot(&brick.path)) else {
             return;
         };
@@ -161,7 +161,7 @@ impl Supervisor {
             }
             for brick in bricks {
                 let pid_file = format!("{folder}/{}.pid", brick.host_path());
-                if let Err(why) = self.end_left_brick(&pid_file, Some(&brick.path)).await {
+                if let Err(why) = self.end_left_brick(view, &pid_file, Some(&brick.path)).await {
                     tracing::warn!(pid_file, why, "a brick of a snapshot that is no more runs on");
                 }
             }

@@ -3,7 +3,7 @@
 //! A process of GlusterFS 11 keeps pointers into the brick that has loaded a volfile last. If that brick leaves, the process crashes at the next
 //! change of any of its bricks. Facts: xlators/protocol/server/src/server.c, `server_reconfigure` (v11.1); GlusterFS's issue 3600.
 
-use super::record::Running;
+use super::record::{BrickKey, Running};
 use super::service::has_bitrot;
 use super::supervisor::Supervisor;
 use crate::host::{Host, Signal};
@@ -78,7 +78,7 @@ impl Supervisor {
         }
         self.reloaded.lock().retain(|_, begun| begun.elapsed() < FORGOTTEN);
         self.reloaded.lock().insert(process.pid, Instant::now());
-        let Some((volume, brick)) = self.staying_brick(view, process) else { return };
+        let Some((volume, brick)) = self.staying_brick(view, process).await else { return };
         let awaited = awaited_mark(&*self.host, volume, brick);
         let fetched = async {
             self.reload_brick(volume, brick, process).await?;
@@ -95,19 +95,44 @@ impl Supervisor {
         }
     }
 
+    /// A brick that this daemon has yet to adopt goes by its pid file.
+    async fn carried_bricks<'v>(
+        &self,
+        view: &'v View,
+        process: &Running,
+    ) -> Vec<(&'v Volume, &'v Brick)> {
+        let mut carried = Vec::new();
+        for volume in view.volumes.values().chain(view.snapshot_volumes()) {
+            for (_, brick) in volume.local_bricks(view.me) {
+                let key = BrickKey::new(&volume.name, &brick.path);
+                let recorded =
+                    self.bricks.lock().get(&key).map(|it| it.state.running() == Some(process));
+                let is_carried = match recorded {
+                    Some(is_carried) => is_carried,
+                    None if !volume.is_started() => false,
+                    None => {
+                        let pid_file = self.host.dirs().brick_pid_file(volume, brick);
+                        self.host
+                            .process_of(&pid_file)
+                            .await
+                            .is_some_and(|it| it.pid == process.pid)
+                    }
+                };
+                carried.extend(is_carried.then_some((&**volume, brick)));
+            }
+        }
+        carried
+    }
+
     /// One without bitrot detection if there is one: loading a volfile can cost a process a signer. `None` too if that would change what
     /// the process applies to the other volumes.
-    fn staying_brick<'v>(
+    async fn staying_brick<'v>(
         &self,
         view: &'v View,
         process: &Running,
     ) -> Option<(&'v Volume, &'v Brick)> {
-        let (records, blocked) = (self.bricks.lock(), view.blocked());
-        let carried = records.iter().filter(|(_, record)| record.state.running() == Some(process));
-        let found = carried.filter_map(|(key, _)| key.find(view));
-        let staying: Vec<_> = found
-            .filter(|(volume, _)| volume.is_started() && !blocked.contains(&volume.name))
-            .collect();
+        let (mut staying, blocked) = (self.carried_bricks(view, process).await, view.blocked());
+        staying.retain(|(volume, _)| volume.is_started() && !blocked.contains(&volume.name));
         let chosen = *staying.iter().min_by_key(|(volume, _)| has_bitrot(volume))?;
         let apart: Vec<&str> = staying
             .iter()

@@ -141,6 +141,7 @@ impl Supervisor {
                 {
                     continue;
                 }
+                self.reload_before_detach(view, &running).await;
                 match self.terminate(&brick.path, &running, false).await {
                     Ok(()) => self.unlink(pid_file).await,
                     Err(err) => tracing::error!(pid_file, err, "a brick that nothing wants stays"),
@@ -190,6 +191,7 @@ impl Supervisor {
     /// A text for the log.
     pub(super) async fn end_left_brick(
         &self,
+        view: &View,
         pid_file: &str,
         path: Option<&str>,
     ) -> Result<(), String> {
@@ -198,7 +200,10 @@ impl Supervisor {
             return self.end_by_pid_file(pid_file, pid_file).await;
         };
         match path {
-            Some(path) => self.terminate(path, &shared, false).await?,
+            Some(path) => {
+                self.reload_before_detach(view, &shared).await;
+                self.terminate(path, &shared, false).await?;
+            }
             None => tracing::warn!(
                 pid_file,
                 pid = shared.pid,
@@ -258,7 +263,7 @@ impl Supervisor {
                 let mut wanted = view.volumes.values().flat_map(|it| it.local_bricks(view.me));
                 let is_wanted = wanted.any(|(_, brick)| path == Some(&*brick.path));
                 let path = path.filter(|_| !is_wanted);
-                if let Err(err) = self.end_left_brick(pid_file, path).await {
+                if let Err(err) = self.end_left_brick(view, pid_file, path).await {
                     tracing::error!(pid_file, err, "a process that nothing wants stays");
                 }
             }

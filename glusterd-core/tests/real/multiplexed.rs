@@ -23,6 +23,12 @@ fn process_counts(field: &Field) -> Vec<usize> {
     field.each(&[1, 2, 3], |node| field.node(node).sh("pgrep -x glusterfsd").out.lines().count())
 }
 
+fn change(field: &Field, volume: &str, count: usize) {
+    field.must(1, &format!("volume set {volume} performance.io-thread-count {count}"));
+    // Bricks load it after the command has answered, and free what has left in the background.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+}
+
 /// The shared process would tell clients the id of the deleted volume.
 #[test]
 fn a_volume_on_former_multiplexed_bricks_shows_all_files() {
@@ -48,16 +54,33 @@ fn a_volume_that_was_changed_last_leaves_its_process() {
     let field = multiplexed(&["v", "leaving", "other"]);
     field.mount("v");
     let (writer, ran) = (Writer::begin(&field.client), bricks(&field));
-    let change = |volume: &str, count: usize| {
-        field.must(1, &format!("volume set {volume} performance.io-thread-count {count}"));
-        // Bricks load it after the command has answered, and free what has left in the background.
-        std::thread::sleep(std::time::Duration::from_secs(2));
-    };
-    change("leaving", 8);
+    change(&field, "leaving", 8);
     field.must(1, "volume stop leaving");
     field.must(1, "volume delete leaving");
-    (8..11).for_each(|count| change("other", count));
+    (8..11).for_each(|count| change(&field, "other", count));
     assert_eq!(bricks(&field), ran);
+    writer.end(&field.client);
+}
+
+/// The daemon takes the brick out at its start, before it has adopted the others.
+#[test]
+fn a_brick_that_was_changed_last_leaves_while_its_daemon_is_away() {
+    let field = multiplexed(&["v", "leaving", "other"]);
+    field.mount("v");
+    let writer = Writer::begin(&field.client);
+    let pid = || field.node(3).sh("pgrep -x glusterfsd").out;
+    let ran = pid();
+    change(&field, "leaving", 8);
+    field.kill(3);
+    field.until("node3 is missed", SETTLE, |field| field.connected(1) == 1);
+    field.must(1, "volume remove-brick leaving node3:/srv/b/leaving force");
+    field.start(3);
+    field.until("the brick has left", SETTLE, |field| {
+        field.node(3).sh("ls /run/gluster/vols/leaving/*.pid").exit != 0
+    });
+    field.until("node3 is back", SETTLE, |field| field.connected(1) == 2);
+    (8..12).for_each(|count| change(&field, "other", count));
+    assert_eq!(pid(), ran);
     writer.end(&field.client);
 }
 
