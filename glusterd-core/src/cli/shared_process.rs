@@ -3,9 +3,10 @@
 //! Stock takes such a change, which then squashes root on other volumes, and is lost at their next change.
 
 use super::common::holders;
-use crate::model::Refusal;
-use crate::ops::{FindNeighbours, PlanContext};
+use crate::model::{NodeId, Refusal};
+use crate::ops::{FindNeighbours, NodeError, PlanContext};
 use crate::options::{OptionChange, process_options_apart};
+use std::collections::BTreeSet;
 
 /// A node that does not answer, or does not know the question yet, has refused nothing.
 ///
@@ -24,8 +25,14 @@ pub async fn check_shared_processes(
         let name = &after.name;
         let answers =
             cx.ask_all(holders(cx.view, after), FindNeighbours { volume: name.to_string() }).await;
-        for other in answers.into_iter().flat_map(|(_, names)| names.unwrap_or_default()) {
-            let Some(neighbour) = cx.view.volume(&other) else { continue };
+        let names_of = |(node, names): (NodeId, Result<BTreeSet<String>, NodeError>)| {
+            let warn = |error: &NodeError| tracing::warn!(%node, why = error.text(), "a node does not say which volumes share a process with {name}");
+            names.inspect_err(warn).ok()
+        };
+        for other in answers.into_iter().filter_map(names_of).flatten() {
+            let Some(neighbour) = cx.view.any_volume(&other) else { continue };
+            let other =
+                neighbour.snapshot.as_ref().map_or(other, |of| format!("snapshot {}", of.snapshot));
             let apart = process_options_apart(after, neighbour);
             if let Some(key) = changed.iter().find(|key| apart.contains(key)) {
                 return Err(Refusal::staged(format!(
