@@ -15,6 +15,8 @@ use uuid::Uuid;
 
 /// The option with which clients cut large files into shards.
 pub const SHARDING: &str = "features.shard";
+/// An option of our own: files are moved as under stock's daemon, see [`Volume::suspends_lookup_optimize`].
+pub const OPTIMIZE_IN_REBALANCE: &str = "user.lookup-optimize-in-rebalance";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize_repr, Deserialize_repr)]
 #[repr(u32)]
@@ -284,6 +286,14 @@ impl Volume {
     /// Data is being moved, or a layout fixed.
     pub fn is_moving(&self) -> bool {
         self.task.as_ref().is_some_and(Task::is_running)
+    }
+
+    /// Whether files are moved with `cluster.lookup-optimize` off, which from then on has no effect in the folders that are there (decision
+    /// 0146). Setting it counts only where there is one rebalance process.
+    pub fn suspends_lookup_optimize(&self) -> bool {
+        let is_on_one_node = self.bricks.windows(2).all(|pair| pair[0].node == pair[1].node);
+        let is_asked_for = is_on_one_node && self.options.is_on("cluster.lookup-optimize");
+        !is_asked_for && !self.options.is_on(OPTIMIZE_IN_REBALANCE)
     }
 
     /// The nodes that work on `task`: those with bricks that are to be emptied, or with any.

@@ -87,6 +87,7 @@ pub fn command(cx: LaunchContext<'_>, volume: &Volume, task: &Task) -> Command {
         .xlator_options([format!("*dht.rebalance-cmd={}", task.command)])
         .xlator_options([format!("*dht.node-uuid={}", view.me)])
         .xlator_options([format!("*dht.commit-hash={}", task.commit_hash)])
+        .xlator_options(volume.suspends_lookup_optimize().then_some("*dht.lookup-optimize=off"))
         .args(["--socket-file", &dirs.rebalance_socket(name, view.me)])
         .args(["--pid-file", &dirs.rebalance_pid_file(name, view.me)])
         .args(["-l", &format!("{}/{name}-rebalance.log", dirs.log)])
@@ -180,10 +181,21 @@ mod tests {
 
     /// As a stock daemon was seen to start it.
     #[test]
-    fn the_command_line_is_stocks() {
+    fn the_command_line_is_stocks_but_for_lookup_optimize() {
         let (settings, dirs, pool) = (LaunchSettings::default(), Dirs::default(), view(vec![]));
         let cx = LaunchContext { settings: &settings, dirs: &dirs, view: &pool };
-        let v = volume("v1", &["/a"]);
+        let mut v = volume("v1", &["/a"]);
+        let has_more = |v: &Volume| {
+            let args = command(cx, v, &task(1, TaskKind::Rebalance)).args;
+            args.iter().any(|arg| arg == "*dht.lookup-optimize=off")
+        };
+        assert!(has_more(&v));
+        v.options.set("cluster.lookup-optimize", "on");
+        let mut spread = v.clone();
+        spread.bricks.push(crate::supervise::sample::brick(OTHER, "/a"));
+        assert!(has_more(&spread));
+        spread.options.set("user.lookup-optimize-in-rebalance", "on");
+        assert!(!has_more(&spread));
         let command = command(cx, &v, &task(1, TaskKind::Rebalance));
         let want = "/usr/sbin/glusterfs -s localhost --volfile-id rebalance/v1 \
                     --xlator-option *dht.use-readdirp=no --xlator-option *dht.lookup-unhashed=yes \

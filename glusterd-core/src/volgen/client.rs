@@ -24,6 +24,9 @@ pub(super) fn graph(mut build: Build<'_>, variant: Variant) -> Result<Graph, Vol
     features(&mut graph, &build, variant)?;
     rewrite_root_squash(&mut build)?;
     rewrite_send_gids(&mut build);
+    if build.volume.is_moving() && build.volume.suspends_lookup_optimize() {
+        build.options.set("cluster.lookup-optimize", "off");
+    }
     if variant == Variant::Fuse {
         rewrite_readdir_sizes(&mut build)?;
     }

@@ -781,3 +781,32 @@ fn a_mount_that_is_made_during_add_brick_waits_for_the_new_sets() {
     must(field.node(3), "test -d /srv/b/v/made");
     writer.end(&field.client);
 }
+
+/// With stock's daemon some files are not found by their names afterwards, though nobody has written to them.
+#[test]
+fn a_rebalance_of_three_nodes_hides_no_file() {
+    let field = with_mounted("volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume set v cluster.eager-lock off");
+    must(
+        &field.client,
+        "mkdir -p /mnt/m/top && cd /mnt/m/top && mkdir d{1..30} && tee d{1..30}/f{1..5} <<< x",
+    );
+    field.must(1, "volume add-brick v node{1,2,3}:/srv/b/w force");
+    // It walks no path from the root, so it does not hear that the volume is being rebalanced.
+    let reader = "cd /mnt/m/top; until [ -e /run/enough ]; do cat d{1..30}/f{1..5} 2>> /run/missed; sleep 0.2; done; touch /run/ended";
+    must(&field.client, &format!("({reader}) > /dev/null 2>&1 &"));
+    field.must(1, "volume rebalance v start");
+    field.until("the files have moved", SETTLE * 2, |field| {
+        field.must(1, "volume rebalance v status").matches("completed").count() == 3
+    });
+    let is_suspended = "grep -q lookup-optimize /var/lib/glusterd/vols/v/v.tcp-fuse.vol";
+    field.until("the volfile is stock's", SETTLE, |field| field.node(1).sh(is_suspended).exit == 1);
+    must(&field.client, "sleep 3; touch /run/enough; until [ -e /run/ended ]; do sleep 0.1; done");
+    must(
+        &field.client,
+        "mkdir /mnt/n && mount -t glusterfs node2:/v /mnt/n && cat /mnt/n/top/d{1..30}/f{1..5}",
+    );
+    assert_eq!(field.client.read("/run/missed"), "");
+    // The former build got so far in one run of two.
+    must(field.node(3), "grep -q dht.lookup-optimize=off /var/log/glusterfs/v-rebalance.log");
+}
