@@ -36,7 +36,10 @@ pub(super) fn bounded(request: &NodeRequest, until: Instant) -> Instant {
         | NodeRequest::FindServed(_)
         | NodeRequest::FindNeighbours(_)
         | NodeRequest::FindStranded(_)
+        | NodeRequest::GetOwnerAndMode(_)
+        | NodeRequest::SetFullLayout(_)
         | NodeRequest::FindRebalance(_)
+        | NodeRequest::FindRebalancing(_)
         | NodeRequest::CheckEncryption(_)
         | NodeRequest::Locate(_) => LOOK_PART,
         _ => return until,

@@ -810,3 +810,30 @@ fn a_rebalance_of_three_nodes_hides_no_file() {
     // The former build got so far in one run of two.
     must(field.node(3), "grep -q dht.lookup-optimize=off /var/log/glusterfs/v-rebalance.log");
 }
+
+/// With stock's daemon it gets 0:0 and mode 000, which locks all users out.
+#[test]
+fn the_root_keeps_owner_and_mode_when_a_second_set_comes() {
+    let field = with_mounted("volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume create e disperse 3 node{1,2,3}:/srv/b/e force");
+    field.must(1, "volume start e");
+    let mount = "mount -t glusterfs node1:/e /mnt/e";
+    must(
+        &field.client,
+        &format!(
+            "mkdir /mnt/e && {mount} && chown 1000:1001 /mnt/[em] && chmod 2770 /mnt/[em] && umount /mnt/e"
+        ),
+    );
+    field.must(1, "volume stop e");
+    let writer = Writer::begin(&field.client);
+    field.must(1, "volume add-brick v node{1,2,3}:/srv/b/v2 force");
+    field.must(1, "volume add-brick e node{1,2,3}:/srv/b/e2 force");
+    field.must(1, "volume start e");
+    must(&field.client, mount);
+    field.until("the new bricks have it too", SETTLE, |field| {
+        let roots = field.client.sh("stat -c %u:%g:%a /mnt/[em]").out;
+        roots + field.node(3).sh("stat -c %u:%g:%a /srv/b/[ev]*").out.as_str()
+            == "1000:1001:2770\n".repeat(6)
+    });
+    writer.end(&field.client);
+}
