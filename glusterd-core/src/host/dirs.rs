@@ -6,7 +6,7 @@
 
 use crate::model::{
     Brick, NodeId, SNAPSHOT_MOUNTS, SecondaryVolume, SnapshotOf, Volume, VolumeName, ZFS_SNAPSHOTS,
-    strip_dash_path,
+    hashed_if_long, strip_dash_path,
 };
 use xxhash_rust::xxh64::xxh64;
 
@@ -95,7 +95,8 @@ impl Dirs {
 
     /// An empty file, which comes and goes to make the brick load its volfile again.
     pub fn brick_reload_mark(&self, volume: &Volume, brick: &Brick) -> String {
-        format!("{}/.{}.reloaded", self.bricks_run(volume), brick.host_path())
+        // Its endings take up to 22 bytes.
+        format!("{}/.{}.reloaded", self.bricks_run(volume), hashed_if_long(&brick.host_path(), 233))
     }
 
     pub fn brick_socket(&self, volume: &Volume, brick: &Brick) -> String {

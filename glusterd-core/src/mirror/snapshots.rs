@@ -8,7 +8,7 @@ use super::note::Note;
 use super::parse;
 use super::text;
 use super::tree::{Mirror, Observed, Report};
-use crate::model::{SnapshotName, Volume, VolumeId, VolumeName, VolumeSnapshot};
+use crate::model::{SnapshotName, Volume, VolumeId, VolumeName, VolumeSnapshot, hashed_if_long};
 use crate::store::View;
 use std::collections::BTreeSet;
 use std::fs;
@@ -99,7 +99,10 @@ impl Mirror {
     /// Whether there is no such folder any more.
     fn discard_snapshot(&self, name: &SnapshotName, report: &mut Report) -> bool {
         let dir = self.snapshot_folder(name);
-        let target = self.work.join("trash").join(format!("snap-{name}.deleted"));
+        let target = self
+            .work
+            .join("trash")
+            .join(format!("snap-{}.deleted", hashed_if_long(name.as_str(), 242)));
         report.note(&dir, disk::move_to_trash(&dir, &target)).is_some()
     }
 }

@@ -27,9 +27,11 @@ mod word;
 
 pub use brick::{BTRFS_MOUNTS, Brick, BrickRef, BrickSpec, SNAPSHOT_MOUNTS, overlaps};
 pub use file_state::FileState;
+pub use latin1::utf8_or_latin1;
 pub use layout::{Kind, Layout};
 pub use names::{
-    NodeId, SHARED_STORAGE, SnapshotName, VolumeId, VolumeName, dash_path, strip_dash_path,
+    NodeId, SHARED_STORAGE, SnapshotName, VolumeId, VolumeName, dash_path, hashed_if_long,
+    strip_dash_path,
 };
 pub use op_version::{OP_VERSION_10, OP_VERSION_11, OP_VERSION_MAX, OP_VERSION_MIN};
 pub use option_list::{OptionList, boolean};

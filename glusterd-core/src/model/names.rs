@@ -115,6 +115,14 @@ pub fn strip_dash_path(path: &str) -> String {
     dash_path(path.strip_prefix('/').unwrap_or(path))
 }
 
+/// For a part of a file's name, which has 255 bytes at most: `name` itself if it has up to `bytes_max`, else 16 digits of its hash.
+pub fn hashed_if_long(name: &str, bytes_max: usize) -> String {
+    match name.len() <= bytes_max {
+        true => name.to_owned(),
+        false => format!("{:016x}", xxhash_rust::xxh64::xxh64(name.as_bytes(), 0)),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

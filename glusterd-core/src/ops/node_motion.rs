@@ -249,7 +249,7 @@ impl LocalNode {
         let dirs = self.host.dirs();
         let what = if *replaced { "replace-brick" } else { "add-brick" };
         let folder = format!("{}/coordination", dirs.work);
-        let path = format!("{folder}/{volume}-{}.vol", Uuid::new_v4());
+        let path = format!("{folder}/{what}-{}.vol", Uuid::new_v4());
         let written = async {
             self.host.make_dirs(&folder).await?;
             // The volume's password is in it.

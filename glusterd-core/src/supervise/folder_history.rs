@@ -3,7 +3,7 @@
 //! A folder that the history lacks is served: the history may be of an older backup than the disk. See docs/decisions/0137.
 
 use crate::host::Host;
-use crate::model::{Brick, Kind, Volume, strip_dash_path};
+use crate::model::{Brick, Kind, Volume, hashed_if_long, strip_dash_path};
 use crate::store::View;
 use std::collections::BTreeSet;
 use std::io;
@@ -24,7 +24,8 @@ fn directory(host: &dyn Host) -> String {
 }
 
 fn file_name(volume: &Volume, brick: &Brick) -> String {
-    format!("{}-{}", volume.id, strip_dash_path(&brick.path))
+    // The id and the ending of a file that is being written take 41 bytes.
+    format!("{}-{}", volume.id, hashed_if_long(&strip_dash_path(&brick.path), 214))
 }
 
 impl FolderHistory {

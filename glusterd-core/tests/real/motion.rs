@@ -837,3 +837,20 @@ fn the_root_keeps_owner_and_mode_when_a_second_set_comes() {
     });
     writer.end(&field.client);
 }
+
+/// Files of this daemon's own would have names of more than 255 bytes.
+#[test]
+fn the_longest_names_that_stock_runs_with_work() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    let (name, folder) = ("n".repeat(220), "f".repeat(230));
+    field.must(1, &format!("volume create {name} replica 3 node{{1,2,3}}:/srv/b/a force"));
+    field.must(1, &format!("volume start {name}"));
+    field.must(
+        1,
+        &format!("volume replace-brick {name} node3:/srv/b/a node3:/srv/b/b commit force"),
+    );
+    field.must(1, &format!("volume create v replica 3 node{{1,2,3}}:/srv/b/{folder} force"));
+    field.must(1, "volume start v");
+    let noted = "ls /var/lib/glusterd/coordination/folders | wc -l";
+    field.until("both folders are noted", SETTLE, |field| field.node(1).sh(noted).out == "2\n");
+}
