@@ -3,6 +3,7 @@
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::refused;
 use super::operators::finds;
+use super::snapshots::make_bricks;
 use super::writer::Writer;
 
 const THIN_ARBITER: &str = "mkdir -p /srv/b/ta/.glusterfs/indices && \
@@ -18,7 +19,10 @@ fn start_thin_arbiter(field: &Field) {
 
 /// Three nodes with the mounted volume `v`, in whose folder `d` each file says `old`.
 fn filled(bricks: &str) -> Field {
-    let field = Field::new(Plan::of(Backend::Local, 4));
+    filled_on(Field::new(Plan::of(Backend::Local, 4)), bricks)
+}
+
+fn filled_on(field: Field, bricks: &str) -> Field {
     (1..=3).for_each(|node| field.start(node));
     field.await_other_service();
     field.must(1, "peer probe node2");
@@ -110,4 +114,22 @@ fn a_set_leaves_when_the_sets_behind_it_are_healed() {
     heal(&field, 4);
     field.must(1, &format!("{remove} commit"));
     all_say(&field, "new");
+}
+
+/// The thin arbiter's file is in no snapshot, so nothing would keep clients from the old copy after a restore.
+#[test]
+fn a_snapshot_is_taken_when_the_copies_are_healed() {
+    let field = Field::new(Plan::of(Backend::Local, 4));
+    (1..=2).for_each(|node| make_bricks(field.node(node)));
+    let field = filled_on(field, "node{1,2}:/srv/b1/brick");
+    field.must(1, "volume set v cluster.self-heal-daemon off");
+    field.node(2).sh("kill -KILL $(cat /run/gluster/vols/v/*-brick.pid)");
+    write(&field, "new");
+    field.must(1, "volume start v force");
+    refused(&field, "snapshot create s v", "the copy on node2 lacks changes");
+    field.must(1, "volume set v cluster.self-heal-daemon on");
+    heal(&field, 2);
+    let writer = Writer::begin(&field.client);
+    field.must(1, "snapshot create s v");
+    writer.end(&field.client);
 }

@@ -5,6 +5,7 @@
 use super::config::{ACTIVATE, AUTO_DELETE, SnapshotLimits};
 use super::taking::{BrickRefusals, Writers, plan, take};
 use crate::cli::common::CommandArgs;
+use crate::cli::unhealed::why_unhealed;
 use crate::host::OperatorEvent;
 use crate::model::{
     Brick, Credentials, OP_VERSION_11, Refusal, ReplicationState, SnapshotName, SnapshotOf, Status,
@@ -123,6 +124,19 @@ impl CreateSnapshot {
     }
 }
 
+/// The thin arbiter's file is in no snapshot. After a restore, the copy that was behind would pass for whole while the other one is down.
+async fn refuse_unhealed_thin(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
+    if volume.thin_arbiter.is_none() {
+        return Ok(());
+    }
+    let Some(why) = why_unhealed(cx, volume).await else { return Ok(()) };
+    Err(Refusal::staged(format!(
+        "In volume {0} {why}. A snapshot would lack what the thin arbiter knows of that, and clients could read old data after a restore. \
+         Try again when 'gluster volume heal {0} info' lists nothing",
+        volume.name
+    )))
+}
+
 /// The volume as it is, under names and a login of its own.
 fn snapshot_volume(cx: &PlanContext<'_>, of: SnapshotOf, volume: &Volume, id: VolumeId) -> Volume {
     let mut options = volume.options.clone();
@@ -216,6 +230,7 @@ impl Operation for CreateSnapshot {
         let name = self.name_at(now)?;
         let volume = self.check(view, &name)?;
         let new = plan(cx, volume, &self.refusals(view)).await?;
+        refuse_unhealed_thin(cx, volume).await?;
         take(cx, volume, &new, Writers::Wait).await?;
         let of = SnapshotOf { snapshot: name.clone(), parent: volume.name.clone() };
         let copy = snapshot_volume(cx, of, volume, VolumeId(new.id));
