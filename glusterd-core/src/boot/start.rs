@@ -178,7 +178,18 @@ fn text_of(path: &Path, required: bool) -> Result<Option<String>, String> {
         }
         _ => {}
     }
-    fs::read_to_string(path).map(Some).map_err(|error| format!("{name}: {error}"))
+    let bytes = fs::read(path).map_err(|error| format!("{name}: {error}"))?;
+    let lines = (1..).zip(bytes.split(|byte| *byte == b'\n')).map(|(number, line)| {
+        line_as_text(line).ok_or_else(|| format!("{name}: line {number} is not UTF-8"))
+    });
+    Ok(Some(lines.collect::<Result<Vec<_>, _>>()?.join("\n")))
+}
+
+/// A comment may be in any encoding, and is cut where it stops being UTF-8.
+fn line_as_text(line: &[u8]) -> Option<&str> {
+    let Some(first) = line.utf8_chunks().next() else { return Some("") };
+    let has_comment = first.valid().split_ascii_whitespace().any(|word| word.starts_with('#'));
+    (first.invalid().is_empty() || has_comment).then_some(first.valid())
 }
 
 /// What can be read of a file that is not as it should be.
@@ -339,13 +350,19 @@ fn tell_failure(ready: &Ready, text: &str) -> u8 {
 mod tests {
     use super::*;
 
+    #[test]
+    fn a_comment_may_be_in_any_encoding() {
+        assert_eq!(line_as_text(b"option a b # Gr\xf6\xdfe"), Some("option a b # Gr"));
+        assert_eq!(line_as_text(b"option working-directory /a#\xf6"), None);
+    }
+
     /// A node with volumes starts whatever was done to the file: not UTF-8 here.
     #[test]
     fn an_illegible_file_keeps_no_brick_down() {
         let dir = tempfile::tempdir().unwrap();
         let (work, toml) = (dir.path().join("work"), dir.path().join("glusterd.toml"));
         let text =
-            format!("# Gr\u{f6}\u{df}e\n[daemon]\nworking_directory = \"{}\"\n", work.display());
+            format!("Gr\u{f6}\u{df}e\n[daemon]\nworking_directory = \"{}\"\n", work.display());
         let latin1: Vec<u8> = text.chars().map(|c| u8::try_from(u32::from(c)).unwrap()).collect();
         fs::write(&toml, latin1).unwrap();
         assert!(load_with(&Args::default(), &toml).is_err(), "a new node");

@@ -17,7 +17,16 @@ impl CommandArgs<'_> {
     }
 
     pub fn text(&self, key: &str, missing: &str) -> Result<String, Refusal> {
-        self.0.str(key).map(str::to_owned).ok_or_else(|| Refusal::handler(missing))
+        self.optional_text(key)?.ok_or_else(|| Refusal::handler(missing))
+    }
+
+    /// # Errors
+    /// It is there and not UTF-8, which must not pass for absent.
+    pub fn optional_text(&self, key: &str) -> Result<Option<String>, Refusal> {
+        match (self.0.str(key), self.0.lossy_str(key)) {
+            (None, Some(shown)) => Err(Refusal::handler(format!("{shown} is not UTF-8"))),
+            (text, _) => Ok(text.map(str::to_owned)),
+        }
     }
 
     pub fn number<T: TryFrom<i128>>(&self, key: &str, missing: &str) -> Result<T, Refusal> {

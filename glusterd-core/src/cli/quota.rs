@@ -110,7 +110,12 @@ impl QuotaCommand {
     }
 
     fn text(&self, key: &str) -> Result<&str, Refusal> {
-        let missing = || Refusal::staged("Quota command failed");
+        let missing = || match self.request.lossy_str(key) {
+            Some(shown) => Refusal::staged(format!(
+                "{shown} is not UTF-8. Rename the folder for this command: its limit stays with it under any name"
+            )),
+            None => Refusal::staged("Quota command failed"),
+        };
         self.request.str(key).ok_or_else(missing)
     }
 

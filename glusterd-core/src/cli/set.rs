@@ -42,10 +42,10 @@ impl SetVolume {
             return Ok(SetVolume::Help { xml: volume == "help-xml" });
         }
         let mut pairs = Vec::new();
-        while let Some(key) = dict.str(&format!("key{}", pairs.len() + 1)) {
+        while let Some(key) = CommandArgs(dict).optional_text(&format!("key{}", pairs.len() + 1))? {
             let missing = format!("Failed to get value while handling volume set for {volume}");
             let value = CommandArgs(dict).text(&format!("value{}", pairs.len() + 1), &missing)?;
-            pairs.push((key.to_owned(), value));
+            pairs.push((key, value));
             if pairs.len() > PAIRS_MAX {
                 return Err(Refusal::handler("Too many options in one command"));
             }

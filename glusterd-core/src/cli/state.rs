@@ -3,6 +3,7 @@
 //! This node alone: its own processes are looked at, its members and volumes are the pool's. What the file says
 //! is in `state_text`. Facts: glusterd-handler.c:5305-5890 (v10.3): refusals have op_errno 0.
 
+use super::common::CommandArgs;
 use super::state_text::{self, ProcessReports};
 use crate::model::{Brick, Refusal};
 use crate::ops::{
@@ -30,8 +31,8 @@ pub struct GetState {
 impl GetState {
     pub fn parse(dict: &Dict) -> Result<GetState, Refusal> {
         Ok(GetState {
-            dir: dict.str("odir").unwrap_or(DIR_DEFAULT).to_owned(),
-            file: dict.str("filename").map(str::to_owned),
+            dir: CommandArgs(dict).optional_text("odir")?.unwrap_or_else(|| DIR_DEFAULT.to_owned()),
+            file: CommandArgs(dict).optional_text("filename")?,
             form: dict.int("getstate-cmd").unwrap_or(0),
         })
     }

@@ -2,6 +2,7 @@
 //!
 //! Knows paths and bytes, nothing of volumes. Files are 0600 as stock's, folders 0755.
 
+use crate::model::utf8_or_latin1;
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, Read, Write};
@@ -136,9 +137,23 @@ pub(super) fn clear(trash: &Path) -> io::Result<()> {
 /// A whole file as text. An empty one is none: a power cut left it.
 ///
 /// # Errors
-/// Also for one that is not text, or too long.
+/// Also for one that is too long, or is not UTF-8 elsewhere than in free text.
 pub(super) fn read(path: &Path) -> io::Result<String> {
-    String::from_utf8(read_bytes(path)?).map_err(io::Error::other)
+    let bytes = match String::from_utf8(read_bytes(path)?) {
+        Ok(text) => return Ok(text),
+        Err(error) => error.into_bytes(),
+    };
+    let is_readable = |line: &[u8]| str::from_utf8(line).is_ok() || is_free_text(line);
+    if let Some(at) = bytes.split(|byte| *byte == b'\n').position(|line| !is_readable(line)) {
+        return Err(io::Error::other(format!("line {} is not UTF-8", at + 1)));
+    }
+    tracing::warn!(path = %path.display(), "text that is not UTF-8 is read as Latin-1");
+    Ok(utf8_or_latin1(&bytes))
+}
+
+/// A snapshot's description, or an option that no translator reads. In a path or a name another byte would mean something else.
+fn is_free_text(line: &[u8]) -> bool {
+    line.starts_with(b"desc=") || line.starts_with(b"user.") && !line.starts_with(b"user.xlator.")
 }
 
 /// As [`read`], with an error that names the file.
@@ -163,6 +178,17 @@ pub(super) fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_free_text_may_be_latin1() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read_as = |bytes: &[u8]| {
+            fs::write(file.path(), bytes).unwrap();
+            read(file.path()).unwrap_or_else(|error| error.to_string())
+        };
+        assert_eq!(read_as(b"status=2\ndesc=vor \xc4nderung\n"), "status=2\ndesc=vor Änderung\n");
+        assert_eq!(read_as(b"user.a=\xfc\npath=/srv/\xfc\n"), "line 2 is not UTF-8");
+    }
 
     #[test]
     fn a_file_is_written_once_and_with_its_folder() {

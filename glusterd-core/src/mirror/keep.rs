@@ -94,7 +94,7 @@ impl Mirror {
     }
 
     fn id_in_folder(&self, name: &VolumeName) -> Option<String> {
-        let info = fs::read_to_string(self.folder(name).join("info")).ok()?;
+        let info = disk::read(&self.folder(name).join("info")).ok()?;
         info.lines().find_map(|line| line.strip_prefix("volume-id=")).map(str::to_owned)
     }
 

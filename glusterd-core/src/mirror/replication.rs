@@ -9,7 +9,7 @@ use super::beside_info::{ChangedBesideInfo, digest, session_text};
 use super::disk;
 use super::tree::Mirror;
 use crate::model::{
-    NodeId, ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeId,
+    NodeId, ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeId, utf8_or_latin1,
 };
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -120,7 +120,9 @@ impl Mirror {
         for (session, note) in volume.sessions.iter_mut().zip(notes) {
             let folder =
                 self.work.join("geo-replication").join(session.secondary.folder(&volume.name));
-            let read = |name: &str| disk::read(&folder.join(name)).unwrap_or_default();
+            let read = |name: &str| {
+                utf8_or_latin1(&disk::read_bytes(&folder.join(name)).unwrap_or_default())
+            };
             let (status, conf) = (read("monitor.status"), read("gsyncd.conf"));
             let found = as_files_say(session, &status, &conf);
             let note = disk::read(Path::new(&note)).ok();

@@ -6,6 +6,7 @@
 mod brick;
 mod client_quorum;
 mod file_state;
+mod latin1;
 mod layout;
 mod names;
 mod op_version;

@@ -56,7 +56,7 @@ impl CliProgram {
                     // Nobody else can open the socket.
                     name: if from.peer() == ConnectionPeer::Unix { "root" } else { "" }.to_owned(),
                     address: from.peer().to_string(),
-                    command: request.str("cmd-str").unwrap_or(row.name).to_owned(),
+                    command: request.lossy_str("cmd-str").map_or(row.name.to_owned(), String::from),
                     is_anybody: from.peer() != ConnectionPeer::Unix,
                 };
                 let view = self.commands.engine.store().view();
@@ -87,7 +87,8 @@ impl CliProgram {
         request: &Dict,
         result: &Result<CommandDone, Refusal>,
     ) {
-        let Some(command) = request.str("cmd-str") else { return };
+        let Some(command) = request.lossy_str("cmd-str") else { return };
+        let command = &*command;
         let is_written = match from {
             ConnectionPeer::Unix => CliProc(procedure) != CliProc::GET_VOL_OPT,
             ConnectionPeer::Tcp(_) => self.is_remote_entry(from, procedure, command),

@@ -2,7 +2,9 @@
 //! exchanged, and from etcd. Bricks and a mount notice nothing.
 
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::former_bricks::{must, refused};
 use super::sandbox::{Kind, Sandbox, our_folder};
+use super::writer::Writer;
 
 const NODES: [usize; 3] = [1, 2, 3];
 
@@ -395,4 +397,23 @@ fn a_node_that_missed_a_replacement_under_stock_follows_the_pool() {
     field.start(3);
     field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
     assert_eq!(field.node(3).sh("pgrep -c glusterfsd").out, "0\n");
+}
+
+#[test]
+fn a_site_with_latin1_in_its_files_comes_over() {
+    let field = stock();
+    field.must(1, "volume set a user.room $'B\\xfcro'");
+    let (ran, writer) = (bricks(&field), Writer::begin(&field.client));
+    for node in NODES {
+        field.node(node).end("TERM");
+        must(
+            field.node(node),
+            "f=/etc/glusterfs/glusterd.vol; { printf '# ge\\xe4ndert\\n'; cat $f; } > /run/vol && mount --bind /run/vol $f",
+        );
+    }
+    field.each(&NODES, |node| field.start(node));
+    is_one_pool(&field, &ran);
+    assert!(field.must(2, "volume info a").contains("user.room: Büro"));
+    refused(&field, "volume set a user.a 1 $'user.gr\\xf6sse' 2", "is not UTF-8");
+    writer.end(&field.client);
 }

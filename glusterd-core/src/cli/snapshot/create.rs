@@ -9,7 +9,7 @@ use crate::cli::unhealed::why_unhealed;
 use crate::host::OperatorEvent;
 use crate::model::{
     Brick, Credentials, OP_VERSION_11, Refusal, ReplicationState, SnapshotName, SnapshotOf, Status,
-    Volume, VolumeId, VolumeName, VolumeSnapshot, errno,
+    Volume, VolumeId, VolumeName, VolumeSnapshot, errno, utf8_or_latin1,
 };
 use crate::ops::{Access, Commit, Operation, PlanContext, TellTime};
 use crate::rpc::Dict;
@@ -41,7 +41,7 @@ impl CreateSnapshot {
         Ok(CreateSnapshot {
             name: args.text("snapname", "Failed to get snapname")?,
             volume: args.text("volname1", "Failed to get volname")?,
-            description: dict.str("description").map(str::to_owned),
+            description: description(dict),
             has_timestamp: !dict.contains("no-timestamp"),
         })
     }
@@ -122,6 +122,17 @@ impl CreateSnapshot {
                    DIR/SUBVOLUME, and the brick at DIR/SUBVOLUME/BRICK.";
         BrickRefusals { down: Some(DOWN), unfit: format!("{stocks}\n{too}") }
     }
+}
+
+/// Stock's CLI sends any bytes, and may have cut them inside a character.
+fn description(dict: &Dict) -> Option<String> {
+    if let Some(text) = dict.str("description") {
+        return Some(text.to_owned());
+    }
+    let mut text = utf8_or_latin1(dict.bytes("description")?.split(|byte| *byte == 0).next()?);
+    let end = (0..=DESCRIPTION_BYTES_MAX).rfind(|at| text.is_char_boundary(*at));
+    text.truncate(end.unwrap_or(0));
+    Some(text)
 }
 
 /// The thin arbiter's file is in no snapshot. After a restore, the copy that was behind would pass for whole while the other one is down.
@@ -315,6 +326,18 @@ mod tests {
         check(2, "enable", Status::Stopped, &["soft"]);
         check(3, "disable", Status::Started, &["new is active", "hard"]);
         check(3, "enable", Status::Stopped, &["hard", "s0 is gone"]);
+    }
+
+    #[test]
+    fn a_description_is_kept_whatever_its_bytes() {
+        let kept = |bytes: &[u8]| {
+            let mut request = Dict::new();
+            request.set_bytes("description", [bytes, b"\0"].concat());
+            description(&request).unwrap()
+        };
+        assert_eq!(kept(b"vor \xc4nderung"), "vor Änderung");
+        let long = "x".repeat(DESCRIPTION_BYTES_MAX - 1);
+        assert_eq!(kept(&[long.as_bytes(), b"\xc3"].concat()), long);
     }
 
     #[test]
