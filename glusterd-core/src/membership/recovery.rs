@@ -40,10 +40,9 @@ pub async fn find(host: &dyn Host, noted: Option<NodeId>) -> Option<NodeId> {
     found
 }
 
-/// Of the last line `KEY=VALUE`.
+/// Of the first line `KEY=VALUE`, as stock's daemon reads `glusterd.info`.
 pub(super) fn value<'a>(text: &'a str, key: &str) -> Option<&'a str> {
-    let pairs = text.lines().filter_map(|line| line.split_once('='));
-    pairs.filter(|(k, _)| *k == key).map(|(_, v)| v.trim()).next_back()
+    text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).map(str::trim)
 }
 
 fn sole(found: BTreeSet<NodeId>) -> Option<NodeId> {

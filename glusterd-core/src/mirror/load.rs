@@ -198,11 +198,13 @@ impl Mirror {
 pub(super) fn load_volume(dir: &Path, name: &VolumeName) -> Result<(Volume, FileState), String> {
     let info = disk::read_named(&dir.join("info"))?;
     let mut bricks = BTreeMap::new();
-    // A brick's path may end as the name of a half-written file does.
-    let is_named = |file: &String| info.lines().any(|line| line.ends_with(&format!("={file}")));
     let folder = dir.join("bricks");
-    for file in disk::names(&folder).into_iter().chain(disk::half_written(&folder).filter(is_named))
-    {
+    // A brick's path may end as the name of a half-written file does.
+    let files = disk::names(&folder).into_iter().chain(disk::half_written(&folder));
+    // Editors leave files there too.
+    let named: BTreeSet<&str> =
+        info.lines().filter_map(|line| Some(line.split_once('=')?.1)).collect();
+    for file in files.filter(|file| named.contains(file.as_str())) {
         let text = disk::read_named(&folder.join(&file))?;
         bricks.insert(file, text);
     }

@@ -1,7 +1,7 @@
 //! Reads the store files back into the model.
 //!
 //! Pure: texts in, values or the reason why not out. Every count is checked against what is there.
-//! Only what stock or this daemon writes is understood; one bad line makes the file bad, as in stock.
+//! Files that were edited by hand are read as stock's daemon reads them; one bad line makes the file bad, as there.
 //!
 //! Facts: glusterd-store.c:2700-3200 (info), 2400-2650 (bricks), 2057-2200 (glusterd.info) (v10.3).
 
@@ -35,8 +35,8 @@ pub enum ParseError {
 struct Lines<'a> {
     /// `None`: taken.
     pairs: Vec<Option<(&'a str, &'a str)>>,
-    /// Where each key stands, the last place first.
-    places: HashMap<&'a str, Vec<usize>>,
+    /// Where each key stands.
+    places: HashMap<&'a str, usize>,
 }
 
 impl<'a> Lines<'a> {
@@ -45,18 +45,24 @@ impl<'a> Lines<'a> {
             let bad = || ParseError::Line(line.chars().take(200).collect());
             line.split_once('=').filter(|(key, _)| !key.is_empty()).ok_or_else(bad)
         };
-        let pairs: Vec<_> =
-            text.lines().filter(|line| !line.is_empty()).map(pair).collect::<Result<_, _>>()?;
-        let mut places: HashMap<&str, Vec<usize>> = HashMap::new();
-        for (at, (key, _)) in pairs.iter().enumerate().rev() {
-            places.entry(key).or_default().push(at);
+        let mut lines = Lines { pairs: Vec::new(), places: HashMap::new() };
+        for line in text.lines().filter(|line| !line.is_empty()) {
+            let (key, value) = pair(line)?;
+            // Of a key that is repeated the last value counts, but the first brick of a number.
+            match lines.places.get(key) {
+                Some(_) if is_brick_key(key) => {}
+                Some(at) => lines.pairs[*at] = Some((key, value)),
+                None => {
+                    lines.places.insert(key, lines.pairs.len());
+                    lines.pairs.push(Some((key, value)));
+                }
+            }
         }
-        Ok(Lines { pairs: pairs.into_iter().map(Some).collect(), places })
+        Ok(lines)
     }
 
     fn take(&mut self, key: &str) -> Option<&'a str> {
-        let at = self.places.get_mut(key)?.pop()?;
-        self.pairs[at].take().map(|(_, value)| value)
+        self.pairs[*self.places.get(key)?].take().map(|(_, value)| value)
     }
 
     /// Of the keys that are `stem` and a number, the lowest first.
@@ -72,7 +78,8 @@ impl<'a> Lines<'a> {
     /// Counts changes. Stock has it as a signed number, and the next change has to have one as well.
     fn version(&mut self, key: &str) -> Result<Option<u32>, ParseError> {
         let Some(value) = self.take(key) else { return Ok(None) };
-        let version = value.parse().ok().filter(|version| *version < i32::MAX.cast_unsigned());
+        let version =
+            value.trim().parse().ok().filter(|version| *version < i32::MAX.cast_unsigned());
         version.map(Some).ok_or_else(|| bad(key, value, "not a number in range"))
     }
 
@@ -82,12 +89,12 @@ impl<'a> Lines<'a> {
 
     fn number<T: FromStr>(&mut self, key: &str) -> Result<T, ParseError> {
         let value = self.need(key)?;
-        value.parse().map_err(|_| bad(key, value, "not a number in range"))
+        value.trim().parse().map_err(|_| bad(key, value, "not a number in range"))
     }
 
     fn number_or<T: FromStr>(&mut self, key: &str, default: T) -> Result<T, ParseError> {
         let Some(value) = self.take(key) else { return Ok(default) };
-        value.parse().map_err(|_| bad(key, value, "not a number in range"))
+        value.trim().parse().map_err(|_| bad(key, value, "not a number in range"))
     }
 
     fn known<T>(
@@ -100,6 +107,11 @@ impl<'a> Lines<'a> {
     }
 }
 
+fn is_brick_key(key: &str) -> bool {
+    let number = key.trim_start_matches("ta-").strip_prefix("brick-");
+    number.is_some_and(|number| number.parse::<u32>().is_ok())
+}
+
 fn missing(key: &str) -> ParseError {
     ParseError::Missing(key.to_owned())
 }
@@ -109,7 +121,7 @@ fn bad(key: &str, value: &str, wrong: &'static str) -> ParseError {
 }
 
 fn code<T>(text: &str, of: fn(u32) -> Option<T>) -> Option<T> {
-    of(text.parse().ok()?)
+    of(text.trim().parse().ok()?)
 }
 
 /// A volume from its `info`, the files of its bricks by name (`HOST:-PATH`), and its
@@ -146,7 +158,7 @@ pub fn volume(
         ..Volume::new(name.clone(), id, layout, Vec::new())
     };
     // Those of snapshots follow from the bricks.
-    let ignored = ["sub_count", "stripe_count", "tier-enabled", "caps", "parent_volname"];
+    let ignored = ["stripe_count", "tier-enabled", "caps", "parent_volname"];
     for key in ignored.into_iter().chain(SNAPSHOT_KEYS) {
         lines.take(key);
     }
@@ -169,15 +181,20 @@ pub fn volume(
             }
         }
     }
-    volume.options = OptionList::from_newest_first(lines.rest().collect());
+    // A brick beyond the count would come before a later one of its number.
+    let options = lines.rest().filter(|(key, _)| !is_brick_key(key) && !key.starts_with('#'));
+    volume.options = OptionList::from_newest_first(options.collect());
     Ok(volume)
 }
 
 fn layout(lines: &mut Lines<'_>) -> Result<Layout, ParseError> {
     let kind = lines.known("type", |text| code(text, Kind::from_code))?;
+    let (in_set, replica) =
+        (lines.number_or("sub_count", 0)?, lines.number_or("replica_count", 1)?);
     Ok(Layout {
         kind,
-        replica: lines.number_or("replica_count", 1)?,
+        // Stock's daemon groups the copies by `sub_count` alone.
+        replica: if kind == Kind::Replicate && in_set > 0 { in_set } else { replica },
         arbiter: lines.number_or("arbiter_count", 0)?,
         thin_arbiter: lines.number_or("thin_arbiter_count", 0)?,
         disperse: lines.number_or("disperse_count", 0)?,
@@ -308,7 +325,11 @@ pub fn progress(text: &str, node: NodeId) -> Option<Progress> {
 /// # Errors
 /// [`ParseError`]
 pub fn glusterd_info(text: &str) -> Result<(NodeId, u32), ParseError> {
-    let mut lines = Lines::of(text)?;
+    // Stock's daemon looks for the first line of each key, whatever else is there.
+    let first =
+        |key: &str| text.lines().find(|line| line.starts_with(key)).unwrap_or_default().trim_end();
+    let both = format!("{}\n{}", first("UUID="), first("operating-version="));
+    let mut lines = Lines::of(&both)?;
     let me = lines.known("UUID", NodeId::parse)?;
     let op_version = lines.number_or("operating-version", OP_VERSION_MIN)?;
     if !(OP_VERSION_MIN..=OP_VERSION_MAX).contains(&op_version) {
@@ -339,10 +360,9 @@ pub fn peer(text: &str) -> Result<Peer, ParseError> {
         state if state == PeerState::Detaching.code() => PeerState::Detaching,
         _ => PeerState::Befriended,
     };
-    let hostnames = (1..).map_while(|at| lines.take(&format!("hostname{at}"))).map(str::to_owned);
-    let mut hostnames: Vec<String> = hostnames.collect();
-    // The key of files written before peers had several names.
-    hostnames.extend(lines.take("hostname").map(str::to_owned));
+    // Their numbers say nothing: old files have none, and administrators delete or repeat them.
+    let name = |line: &str| Some(line.strip_prefix("hostname")?.split_once('=')?.1.to_owned());
+    let hostnames: Vec<String> = text.lines().filter_map(name).collect();
     if hostnames.is_empty() {
         return Err(ParseError::Missing("hostname1".to_owned()));
     }
@@ -354,7 +374,7 @@ pub fn peer(text: &str) -> Result<Peer, ParseError> {
 
 /// Whether stock's daemon has the peer of this file as `Peer Rejected`.
 pub fn is_rejected(text: &str) -> bool {
-    text.lines().any(|line| line == "state=6")
+    text.lines().any(|line| line.trim_end() == "state=6")
 }
 
 #[cfg(test)]
@@ -455,10 +475,27 @@ mod tests {
     #[test]
     fn keys_are_taken_once_and_the_rest_keeps_its_order() {
         let mut lines = Lines::of("b=1\na=2\nb=3\nc=4\n").unwrap();
-        assert_eq!((lines.take("b"), lines.take("x")), (Some("1"), None));
+        assert_eq!((lines.take("b"), lines.take("x")), (Some("3"), None));
         let rest: Vec<_> = lines.rest().collect();
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
-        assert_eq!(rest, [pair("a", "2"), pair("b", "3"), pair("c", "4")]);
+        assert_eq!(rest, [pair("a", "2"), pair("c", "4")]);
+    }
+
+    #[test]
+    fn what_was_edited_by_hand_is_read_as_by_stock() {
+        let id = Uuid::from_u128(1);
+        let names =
+            peer(&format!("uuid={id}\nstate=3 \nhostname2=b\nhostname2=c\n")).unwrap().hostnames;
+        assert_eq!(names, ["b", "c"]);
+        let own = format!("UUID={id}\noperating-version=70200 \n# before\nUUID={}\n", Uuid::nil());
+        assert_eq!(glusterd_info(&own), Ok((NodeId(id), 70_200)));
+        let info = format!(
+            "type=2\ncount=0\nstatus=1 \nsub_count=3\nreplica_count=2\nversion=4\ntransport-type=0\nvolume-id={id}\n\
+             features.shard=off\n#auth.allow=a\nbrick-0=gone\nfeatures.shard=on\n"
+        );
+        let read = volume(&sample::name("v"), &info, &BTreeMap::new(), None).unwrap();
+        assert_eq!(read.layout.replica, 3);
+        assert!(read.options.iter().eq([("features.shard", "on")]), "{:?}", read.options);
     }
 
     /// Every change counts one further.

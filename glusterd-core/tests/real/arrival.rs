@@ -417,3 +417,21 @@ fn a_site_with_latin1_in_its_files_comes_over() {
     refused(&field, "volume set a user.a 1 $'user.gr\\xf6sse' 2", "is not UTF-8");
     writer.end(&field.client);
 }
+
+/// `vi` has left its file among those of the bricks.
+#[test]
+fn files_that_were_edited_by_hand_come_over() {
+    let field = stock();
+    let (ran, writer) = (bricks(&field), Writer::begin(&field.client));
+    let edit = "cd /var/lib/glusterd && printf '\\xff' > vols/a/bricks/.node1.swp && sed -i s/^hostname1/hostname2/ peers/* && \
+        printf 'performance.io-thread-count=%s\\n' 7 9 >> vols/a/info";
+    for node in NODES {
+        field.node(node).end("TERM");
+        must(field.node(node), edit);
+    }
+    field.each(&NODES, |node| field.start(node));
+    is_one_pool(&field, &ran);
+    field.must(1, "volume set a performance.io-thread-count 11");
+    must(field.node(2), "grep -q 'thread-count 11' /var/lib/glusterd/vols/a/a.node2.srv-b-a.vol");
+    writer.end(&field.client);
+}

@@ -59,10 +59,27 @@ impl CheckedNode<'_> {
         found.extend(self.of_op_version("this node", self.view.release.op_version_max()));
         found.extend(self.of_server_quorum());
         found.extend(self.of_other_service());
+        found.extend(self.of_bricks_without_member());
         if self.free_bytes.is_some_and(|free| free < FREE_BYTES_MIN) {
             found.push(format!("{}: nearly full", self.workdir));
         }
         found
+    }
+
+    /// Stock's daemon goes by the host's name then, so it may have been so for years.
+    fn of_bricks_without_member(&self) -> impl Iterator<Item = String> {
+        let is_foreign = |node| node != self.view.me && !self.view.peers.contains_key(&node);
+        self.view.volumes.values().filter_map(move |volume| {
+            let brick = volume.bricks.iter().find(|brick| is_foreign(brick.node))?;
+            Some(format!(
+                "{} of {} is noted with the uuid {}, which is no member's, so no node starts it. If {} has got another uuid, write that \
+                 behind 'uuid=' into the files of its bricks in vols/{1}/bricks, on all nodes",
+                brick.spec(),
+                volume.name,
+                brick.node,
+                brick.host
+            ))
+        })
     }
 
     pub fn notes(&self) -> Vec<String> {
@@ -246,6 +263,13 @@ mod tests {
         let of_two = crate::supervise::sample::with_other(with_quorum.clone());
         check(node(&of_two, &stock).findings(), &["are no quorum while this one is exchanged"]);
         check(node(&with_quorum, &stock).findings(), &["one node at a time"]);
+    }
+
+    #[test]
+    fn a_brick_of_no_member_is_named() {
+        let mut foreign = volume("v", &["/b"]);
+        foreign.bricks[0].node = crate::supervise::sample::OTHER;
+        check(node(&view(vec![foreign]), &[]).findings(), &["which is no member's"]);
     }
 
     #[test]
