@@ -178,9 +178,9 @@ impl QuotaCommand {
         let listed = volume.quota.contains(limit);
         if !self.is_removal() && !listed && volume.quota.limits.len() >= QUOTA_LIMITS_MAX {
             return Err(Refusal::staged(format!(
-                "Volume {} has {QUOTA_LIMITS_MAX} quota limits already, which is as many as a \
-                 volume can have",
-                volume.name
+                "Volume {} has {} quota limits already, and none is added to {QUOTA_LIMITS_MAX} or more",
+                volume.name,
+                volume.quota.limits.len()
             )));
         }
         let objects = self.objects();

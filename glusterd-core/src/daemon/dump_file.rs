@@ -6,8 +6,8 @@ use std::io::{Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-/// Bytes a dump may have: a hundred times what a large site needs.
-const DUMP_MAX: u64 = 256 << 20;
+/// Bytes a dump may have. Each snapshot has its volume's bricks and quota limits, so hundreds of them may take 100 MB for one volume.
+const DUMP_MAX: u64 = 2 << 30;
 
 /// Passwords of volumes are in it, so it is for root alone; a file that was there stays whole
 /// until the new one is.

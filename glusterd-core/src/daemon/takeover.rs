@@ -237,7 +237,8 @@ impl Takeover {
             Err(CommitError::Refused(error)) if error.retry() == Retry::Never => {
                 let held = Readiness::held(format!(
                     "The coordination service does not take what this node's files say ({error}). \
-                     Volumes go on as the files say, and nothing can be changed here."
+                     Volumes go on as the files say, and nothing can be changed here. 'glusterd check' names \
+                     volumes and snapshots that are too large."
                 ));
                 if *self.store.readiness().borrow() != held {
                     tracing::error!(%error, "the configuration on disk cannot be taken over");

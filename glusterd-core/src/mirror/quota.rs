@@ -4,7 +4,7 @@
 //! glusterd-store.c:4941-5070 (form), glusterd-utils.c:2820-2920 (sum) (v10.3).
 
 use super::text::checksum_in_order;
-use crate::model::{LimitKind, QUOTA_LIMITS_MAX, QuotaLimit, QuotaList};
+use crate::model::{LimitKind, QuotaLimit, QuotaList};
 use uuid::Uuid;
 
 /// First line; limits follow, 17 bytes each (gfid, then the kind).
@@ -56,9 +56,6 @@ pub fn parse(conf: &[u8], cksum: &str) -> Result<QuotaList, &'static str> {
     };
     if !rest.len().is_multiple_of(limit_bytes) {
         return Err("cut off");
-    }
-    if rest.len() / limit_bytes > QUOTA_LIMITS_MAX {
-        return Err("too many limits");
     }
     let limit = |bytes: &[u8]| {
         let kinds = [LimitKind::Usage, LimitKind::Objects];

@@ -6,8 +6,8 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// Limits in one list: it shares the record of its volume, which a coordinator bounds.
-pub const QUOTA_LIMITS_MAX: usize = 8000;
+/// No limit is added to a list of so many. It is part of its volume's record, and one change has to hold it twice when a snapshot is taken.
+pub const QUOTA_LIMITS_MAX: usize = 14_000;
 
 /// With their numbers in `quota.conf`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

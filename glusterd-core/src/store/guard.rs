@@ -6,16 +6,49 @@
 
 use super::abandoned::abandoned;
 use super::edit::{Adoption, Edit};
-use super::keys::{Pool, member};
+use super::keys::{Pool, RecordKind, member};
 use super::records;
 use super::records::MemberRecord;
 use super::view_builder::VersionedView;
 use crate::model::{BrickRef, FileState, Volume, VolumeName};
-use coord_api::{Key, Txn};
+use coord_api::{Key, Limits, Op, Txn};
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
+
+/// Of a transaction, less what is added to it on its way.
+const CHANGE_BYTES_MAX: usize = Limits::CONTRACT.txn_bytes - (4 << 10);
+/// Shorter records stay legible in a change that is too long.
+const COMPRESSED_FROM_BYTES: usize = 4 << 10;
 
 /// The transaction for `edits` as seen from `versioned`.
 pub fn guarded(pool: Pool, versioned: &VersionedView, edits: &[Edit]) -> Txn {
+    let mut txn = uncompressed(pool, versioned, edits);
+    // Former builds cannot read what is compressed, and can do without a snapshot better than without a volume.
+    let mut order = Vec::from_iter(0..txn.ops.len());
+    order.sort_by_key(|at| {
+        let op = &txn.ops[*at];
+        (matches!(pool.holds(op.key()), RecordKind::Volume), Reverse(op.value_len()))
+    });
+    for at in order {
+        if txn.bytes() <= CHANGE_BYTES_MAX {
+            break;
+        }
+        if let Op::Put { key, value } = &mut txn.ops[at]
+            && value.len() >= COMPRESSED_FROM_BYTES
+            && pool.holds(key) != RecordKind::Bricks
+        {
+            *value = records::compressed(value).into();
+        }
+    }
+    txn
+}
+
+/// Whether [`guarded`] compresses records only because they are in one change.
+pub(super) fn needs_compression(versioned: &VersionedView, edits: &[Edit]) -> bool {
+    uncompressed(versioned.pool, versioned, edits).bytes() > CHANGE_BYTES_MAX
+}
+
+fn uncompressed(pool: Pool, versioned: &VersionedView, edits: &[Edit]) -> Txn {
     let me = member(versioned.view.me);
     let mut txn = match versioned.member {
         Some(version) => Txn::new().version(&me, version),
@@ -169,7 +202,7 @@ mod tests {
     use super::*;
     use crate::model::{Global, NodeId};
     use crate::store::{CommitError, Store, View};
-    use crate::supervise::sample::{ME, OTHER};
+    use crate::supervise::sample::{ME, OTHER, volume};
     use coord_api::Revision;
     use coord_api::mem::Mem;
     use std::time::Duration;
@@ -182,6 +215,21 @@ mod tests {
         store.commit(&seen, std::slice::from_ref(first)).await.unwrap();
         let late = store.commit(&seen, std::slice::from_ref(second)).await;
         assert!(matches!(late, Err(CommitError::Conflict)), "{first:?}, {second:?}: {late:?}");
+    }
+
+    /// As when a snapshot of a large volume is taken.
+    #[tokio::test]
+    async fn records_that_fit_one_by_one_fit_into_one_change() {
+        let store = Store::open(Mem::new().connect("a"), Pool(Uuid::from_u128(1)), View::alone(ME));
+        let patience = Duration::from_secs(20);
+        let seen = store.followed_to(Revision(0), patience).await.unwrap();
+        let brick_bytes = records::encode_volume(&volume("a", &["/b"; 100]), 0).len() / 100;
+        let large = |name: &str| volume(name, &vec!["/b"; (450 << 10) / brick_bytes]);
+        let edits = ["a", "b"].map(|name| Edit::PutVolume(Box::new(large(name))));
+        assert!(needs_compression(&seen, &edits));
+        let revision = store.commit(&seen, &edits).await.unwrap();
+        let now = store.followed_to(revision, patience).await.unwrap();
+        assert_eq!(now.view.volume("b").unwrap().bricks, large("b").bricks);
     }
 
     #[tokio::test]

@@ -1,6 +1,7 @@
 //! Many edits as several changes, each as large as the coordination service takes it.
 
 use super::edit::Edit;
+use super::guard::needs_compression;
 use super::live::{CommitError, Store};
 use super::transfer::generation;
 use super::view_builder::VersionedView;
@@ -30,6 +31,11 @@ impl Store {
         let is_generation = |edit: &Edit| matches!(edit, Edit::PutGeneration(_));
         while !left.is_empty() {
             let (some, rest) = left.split_at(at_once.min(left.len()));
+            // Former builds cannot read compressed records.
+            if some.len() > 1 && needs_compression(&versioned, some) {
+                at_once = some.len() / 2;
+                continue;
+            }
             let mut part = some.to_vec();
             if left.len() == edits.len() && rest.iter().any(is_generation) && has_begun {
                 let there = generation(&**self.coordinator(), versioned.pool).await;
@@ -82,6 +88,7 @@ fn is_too_much(error: &coord_api::Error) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use super::super::transfer::Records;
     use super::*;
     use crate::model::{LimitKind, QuotaLimit};
     use crate::store::{Generation, Pool, View};
@@ -137,9 +144,10 @@ mod tests {
         };
         let edits: Vec<Edit> = (0..5).map(edit).collect();
         let versioned = store.followed_to(Revision(0), patience).await.unwrap();
-        let at_once = store.commit(&versioned, &edits).await.unwrap_err();
-        assert!(matches!(at_once, CommitError::Refused(error) if is_too_much(&error)));
+        assert!(needs_compression(&versioned, &edits));
         store.commit_in_parts(versioned, &edits, patience).await.unwrap();
         assert_eq!(store.view().volumes.len(), edits.len());
+        let records = Records::read(&**store.coordinator(), pool).await.unwrap();
+        assert!(!records.to_json().contains("zlib"), "former builds can read them");
     }
 }

@@ -1,11 +1,17 @@
 //! What is stored under a key: versioned JSON, one object per record, with the fields of its type in `model`.
 //!
 //! A newer daemon reads an older one's records: fields are only added, with a default. JSON,
-//! because a record is read far more often by people in trouble than it is written.
+//! because a record is read far more often by people in trouble than it is written. A record is compressed only if the coordination service
+//! would not take it otherwise (decision 0145).
 
 use super::keys::Pool;
 use crate::model::{SweptVolume, Volume};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use coord_api::Limits;
+use miniz_oxide::deflate::compress_to_vec_zlib;
+use miniz_oxide::inflate::decompress_to_vec_zlib_with_limit;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use std::borrow::Cow;
 
 /// Version written into records of this daemon. A field that may not get lost when an older daemon changes the record
 /// needs a higher one: older daemons then leave the record alone.
@@ -14,6 +20,13 @@ const FORMAT: u32 = 1;
 const FORMAT_WITH_MOUNTS: u32 = 2;
 /// Of a volume that is replicated to another site.
 const FORMAT_WITH_SESSIONS: u32 = 3;
+/// Of a record of any kind that holds another one, compressed.
+const FORMAT_COMPRESSED: u32 = 4;
+
+/// Of a record before it is compressed: that of a snapshot with 25,000 bricks.
+const PLAIN_BYTES_MAX: usize = 16 << 20;
+/// zlib's usual one.
+const COMPRESSION_LEVEL: u8 = 6;
 
 /// A record that cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -22,6 +35,14 @@ pub enum RecordError {
     Json(#[from] serde_json::Error),
     #[error("written by a newer daemon (format {0})")]
     Newer(u32),
+    #[error("it cannot be decompressed")]
+    Compression,
+}
+
+#[derive(Serialize, Deserialize)]
+struct CompressedRecord {
+    /// In base64.
+    zlib: String,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -47,7 +68,27 @@ pub fn encode<T: Record>(record: &T) -> Vec<u8> {
 }
 
 fn sealed(format: u32, body: impl Serialize) -> Vec<u8> {
-    serde_json::to_vec(&Envelope { format, body }).expect("records hold text and numbers only")
+    let plain =
+        serde_json::to_vec(&Envelope { format, body }).expect("records hold text and numbers only");
+    if plain.len() > Limits::CONTRACT.value { compressed(&plain) } else { plain }
+}
+
+/// The same record, as short as it gets. One that nobody would decompress stays too long for the coordination service.
+pub(super) fn compressed(record: &[u8]) -> Vec<u8> {
+    if record.len() > PLAIN_BYTES_MAX
+        || format_of(record).ok().is_none_or(|it| it == FORMAT_COMPRESSED)
+    {
+        return record.to_vec();
+    }
+    let zlib = BASE64_STANDARD.encode(compress_to_vec_zlib(record, COMPRESSION_LEVEL));
+    let envelope = Envelope { format: FORMAT_COMPRESSED, body: CompressedRecord { zlib } };
+    serde_json::to_vec(&envelope).expect("text and a number")
+}
+
+fn decompressed(record: &[u8]) -> Result<Vec<u8>, RecordError> {
+    let CompressedRecord { zlib } = serde_json::from_slice(record)?;
+    let zlib = BASE64_STANDARD.decode(zlib).map_err(|_| RecordError::Compression)?;
+    decompress_to_vec_zlib_with_limit(&zlib, PLAIN_BYTES_MAX).map_err(|_| RecordError::Compression)
 }
 
 /// A volume that holds the pool's sweeps up to number `swept`.
@@ -78,16 +119,29 @@ pub fn decode<T: Record>(bytes: &[u8]) -> Result<T, RecordError> {
 
 /// `newest`: the highest format that is known of such records.
 fn opened<B: DeserializeOwned>(bytes: &[u8], newest: u32) -> Result<B, RecordError> {
+    let (mut bytes, mut format) = (Cow::Borrowed(bytes), format_of(bytes)?);
+    if format == FORMAT_COMPRESSED {
+        bytes = decompressed(&bytes)?.into();
+        format = format_of(&bytes)?;
+    }
+    if format > newest {
+        return Err(RecordError::Newer(format));
+    }
+    let envelope: Envelope<B> = serde_json::from_slice(&bytes)?;
+    Ok(envelope.body)
+}
+
+fn format_of(record: &[u8]) -> Result<u32, RecordError> {
     #[derive(Deserialize)]
     struct Format {
         format: u32,
     }
-    let Format { format } = serde_json::from_slice(bytes)?;
-    if format > newest {
-        return Err(RecordError::Newer(format));
-    }
-    let envelope: Envelope<B> = serde_json::from_slice(bytes)?;
-    Ok(envelope.body)
+    Ok(serde_json::from_slice::<Format>(record)?.format)
+}
+
+/// Whether a coordination service takes the volume's record, or that of the snapshot which it is.
+pub fn is_storable(volume: &Volume) -> bool {
+    encode_volume(volume, 0).len() <= Limits::CONTRACT.value
 }
 
 #[cfg(test)]
@@ -108,6 +162,30 @@ mod tests {
 
         let newer = String::from_utf8(bytes).unwrap().replace("\"format\":1", "\"format\":2");
         assert!(matches!(decode::<Global>(newer.as_bytes()), Err(RecordError::Newer(2))));
+    }
+
+    #[test]
+    fn a_record_is_compressed_only_if_it_is_too_long() {
+        let check = |bricks: usize, format: u32| {
+            let paths: Vec<String> = (0..bricks).map(|at| format!("/srv/disk{at}/brick")).collect();
+            let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
+            let volume = crate::supervise::sample::volume("v", &paths);
+            let record = encode_volume(&volume, 7);
+            assert!(is_storable(&volume));
+            assert_eq!(format_of(&record).unwrap(), format);
+            assert_eq!(decode_volume(&record).unwrap(), (volume.clone(), 7));
+            assert_eq!(decode_volume(&compressed(&record)).unwrap(), (volume, 7));
+        };
+        check(1000, FORMAT);
+        check(5000, FORMAT_COMPRESSED);
+    }
+
+    #[test]
+    fn a_record_that_would_fill_the_memory_is_not_read() {
+        let zlib =
+            BASE64_STANDARD.encode(compress_to_vec_zlib(&vec![b' '; PLAIN_BYTES_MAX + 1], 1));
+        let record = sealed(FORMAT_COMPRESSED, CompressedRecord { zlib });
+        assert!(matches!(decode::<Global>(&record), Err(RecordError::Compression)));
     }
 
     #[test]

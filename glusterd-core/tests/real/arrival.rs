@@ -399,6 +399,14 @@ fn a_node_that_missed_a_replacement_under_stock_follows_the_pool() {
     assert_eq!(field.node(3).sh("pgrep -c glusterfsd").out, "0\n");
 }
 
+/// Adds limits to the list of a volume, the same ones on each node.
+fn add_quota_limits(node: &Sandbox, volume: &str, count: usize) {
+    let limits =
+        format!("b''.join(hashlib.md5(b'%d' % n).digest() + bytes([1]) for n in range({count}))");
+    let script = format!("import hashlib, sys; sys.stdout.buffer.write({limits})");
+    must(node, &format!("python3 -c \"{script}\" >> /var/lib/glusterd/vols/{volume}/quota.conf"));
+}
+
 #[test]
 fn a_site_with_latin1_in_its_files_comes_over() {
     let field = stock();
@@ -433,5 +441,23 @@ fn files_that_were_edited_by_hand_come_over() {
     is_one_pool(&field, &ran);
     field.must(1, "volume set a performance.io-thread-count 11");
     must(field.node(2), "grep -q 'thread-count 11' /var/lib/glusterd/vols/a/a.node2.srv-b-a.vol");
+    writer.end(&field.client);
+}
+
+/// Its record fits only when it is compressed.
+#[test]
+fn a_volume_with_18000_quota_limits_comes_over() {
+    let field = stock();
+    field.must(1, "volume quota a enable");
+    let (ran, writer) = (bricks(&field), Writer::begin(&field.client));
+    for node in NODES {
+        field.node(node).end("TERM");
+        add_quota_limits(field.node(node), "a", 18_000);
+    }
+    let list = |node| field.node(node).sh("md5sum /var/lib/glusterd/vols/a/quota.conf").out;
+    let before = list(1);
+    field.each(&NODES, |node| field.start(node));
+    is_one_pool(&field, &ran);
+    assert_eq!(field.each(&NODES, list), [before.as_str(); 3]);
     writer.end(&field.client);
 }

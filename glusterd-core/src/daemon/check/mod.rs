@@ -17,7 +17,7 @@ use crate::host::{ClientMount, foreign_listeners};
 use crate::membership::{PeerPort, RemoteDaemon, ServiceStatus, noted_node, noted_service};
 use crate::mirror::Loaded;
 use crate::model::{NodeId, Peer, daemon_port};
-use crate::store::View;
+use crate::store::{View, records};
 use coord_api::without_parameters;
 use futures_util::{StreamExt, stream};
 use judge::{CheckedNode, PeerFinding, PeerMachine};
@@ -59,6 +59,7 @@ pub async fn check(settings: &Settings, open: OpenUrl) -> anyhow::Result<Command
              'glusterd coordinator keep' asks after the exchange which side counts"
         )
     }));
+    findings.extend(too_large(&loaded.view));
     findings.extend(of_service(settings, open).await);
     findings.extend(security::findings(settings));
     findings.extend(of_port(settings.listen_port));
@@ -72,6 +73,23 @@ pub async fn check(settings: &Settings, open: OpenUrl) -> anyhow::Result<Command
     Ok(CommandAnswer {
         text: format!("Nothing to look at; {} peers found.\n{}\n", peers.len(), notes.join("\n")),
         fields: json!({"findings": [], "notes": notes, "peers": peers.len()}),
+    })
+}
+
+/// Volumes and snapshots that would keep the whole pool from being taken over.
+fn too_large(view: &View) -> impl Iterator<Item = String> {
+    let volumes = view.volumes.values().chain(view.snapshot_volumes());
+    volumes.filter(|volume| !records::is_storable(volume)).map(|volume| {
+        let name = match &volume.snapshot {
+            Some(of) => format!("Snapshot {}", of.snapshot),
+            None => format!("Volume {}", volume.name),
+        };
+        format!(
+            "{name} is too large for a coordination service, with {} bricks and {} quota limits, so the pool cannot be taken over. About \
+             20,000 limits fit. Remove some, or delete the snapshot, under stock's daemon",
+            volume.bricks.len(),
+            volume.quota.limits.len()
+        )
     })
 }
 
