@@ -11,7 +11,7 @@ use crate::model::{
     Global, HostRename, NodeId, Peer, Refusal, SweepChange, Volume, VolumeSnapshot,
 };
 use crate::ops::{Access, Commit, FindMember, LocateHosts, Operation, PlanContext};
-use crate::options::{FAMILY, RECORDS_MAX, rename_master};
+use crate::options::{FAMILY, fit_one_change, rename_master};
 use crate::rpc::Dict;
 use crate::store::{Edit, View};
 use async_trait::async_trait;
@@ -175,7 +175,7 @@ fn commit(view: &View, rename: HostRename) -> Commit {
         view.volumes.values().filter_map(|volume| renamed(volume, &rename)).collect();
     let converge = volumes.iter().map(|volume| volume.name.clone()).collect();
     let mut global = rename_master(&view.global, &rename);
-    if volumes.len() > RECORDS_MAX {
+    if !fit_one_change(&volumes) {
         let global = global.get_or_insert_with(|| Global::clone(&view.global));
         global.sweep(SweepChange::Rename(rename));
     } else {
@@ -267,7 +267,8 @@ mod tests {
 
     #[test]
     fn more_volumes_than_a_change_has_room_for_are_swept() {
-        let names: Vec<String> = (0..=RECORDS_MAX).map(|n| format!("v{n}")).collect();
+        let names: Vec<String> =
+            (0..=crate::options::RECORDS_MAX).map(|n| format!("v{n}")).collect();
         let all = view(names.iter().map(|name| volume(name, &["/a"])).collect());
         let commit = run(&all, ["h", "new"], ME).unwrap();
         let [Edit::PutGlobal(global)] = &commit.edits[..] else { panic!("{:?}", commit.edits) };

@@ -11,7 +11,7 @@ use super::map::OptionMap;
 use super::number;
 use super::opt::{Opt, Scope};
 use super::set::{Graphs, PoolOptions, Set, Target};
-use super::sweep::{RECORDS_MAX, raise};
+use super::sweep::{fit_one_change, raise};
 use crate::model::{Global, Refusal, SweepChange, Transport, Volume, boolean};
 
 const COMMIT_FAILED: &str =
@@ -84,7 +84,7 @@ fn apply_to_volume(
     named.map_or(Ok(()), |after| graphs.will_start(volume, after)).map_err(Refusal::staged)?;
     let raised = op_version > pool.global.op_version;
     let mut global = raised.then(|| Global { op_version, ..pool.global.clone() });
-    if volumes.len() > RECORDS_MAX {
+    if !fit_one_change(&volumes) {
         volumes.truncate(1);
         let global = global.get_or_insert_with(|| pool.global.clone());
         global.sweep(SweepChange::Set(everywhere(pool.map, set)));
@@ -123,7 +123,7 @@ fn apply_to_pool(pool: &PoolOptions<'_>, set: &Set<'_>) -> Result<OptionChange, 
         global.op_version = number::unsigned32(value).unwrap_or(global.op_version);
         let volumes = pool.volumes.values().map(|v| raised(v, global.op_version));
         let mut volumes: Vec<Volume> = volumes.filter(|after| moved(pool, after)).collect();
-        if volumes.len() > RECORDS_MAX {
+        if !fit_one_change(&volumes) {
             volumes.clear();
             global.sweep(SweepChange::OpVersion(global.op_version));
         }

@@ -52,7 +52,9 @@ pub use pool_keys::MAX_OP_VERSION;
 pub use reset::{FAMILY, ResetChange, ResetRequest, reset};
 pub use set::{Graphs, Needs, PoolOptions, Set, Target, stage_set};
 pub use starting::check_start;
-pub use sweep::{RECORDS_MAX, take_in};
+#[cfg(test)]
+pub use sweep::RECORDS_MAX;
+pub use sweep::{fit_one_change, take_in};
 pub use table::TABLE;
 pub use user_translator::user_translator;
 pub use value::check_value;

@@ -3,7 +3,8 @@
 //! Pure. Nothing that anyone sees changes: the view shows the sweeps on top of the records already.
 //! See docs/decisions/0022.
 
-use crate::model::Global;
+use crate::model::{Global, Volume};
+use crate::options::fit_one_change;
 use crate::store::{Edit, VersionedView};
 
 /// Some of the changes that are due; none when the records say it all.
@@ -13,8 +14,11 @@ pub fn due(versioned: &VersionedView, at_most: usize) -> Vec<Edit> {
         return Vec::new();
     }
     let volumes = versioned.behind.iter().filter_map(|name| view.volumes.get(name)).take(at_most);
-    let edits: Vec<Edit> =
-        volumes.map(|volume| Edit::PutVolume(Box::new((**volume).clone()))).collect();
+    let mut volumes: Vec<Volume> = volumes.map(|volume| (**volume).clone()).collect();
+    while !fit_one_change(&volumes) {
+        volumes.pop();
+    }
+    let edits: Vec<Edit> = volumes.into_iter().map(|it| Edit::PutVolume(Box::new(it))).collect();
     match edits.is_empty() {
         false => edits,
         true => vec![Edit::PutGlobal(Global { sweeps: vec![], ..(*view.global).clone() })],
