@@ -15,7 +15,7 @@ use super::unversioned::FoundAtStart;
 use crate::boot::Side;
 use crate::membership::{BeginOrder, Identity, OwnStore, PoolBootstrap, is_free};
 use crate::mirror::{Changed, Changes, Loaded, options_state};
-use crate::model::{OP_VERSION_MAX, Peer};
+use crate::model::{OP_VERSION_MAX, Peer, Volume};
 use crate::ops::{CATCH_UP_TIME, Converger};
 use crate::store::{CommitError, Edit, Generation, Readiness, Store, VersionedView};
 use coord_api::{Health, Result, Retry, Revision};
@@ -185,8 +185,10 @@ impl Takeover {
         if is_new(&versioned) {
             let mut edits = self.claims(&versioned).await?;
             edits.extend(takeover(&versioned, &self.identity, &self.loaded));
-            let begun = self.commit(versioned, &edits).await;
-            return Ok(begun.map_or_else(|instead| instead, |()| Attempt::Done));
+            // What an attempt has written before it was cut short is compared with the files, which stock's daemon may have changed since.
+            let then =
+                if versioned.view.volumes.is_empty() { Attempt::Done } else { Attempt::Again };
+            return Ok(self.commit(versioned, &edits).await.err().unwrap_or(then));
         }
         let changes = self.changes(&versioned, earlier.has_rejoined).await?;
         if earlier.is_behind_for_now(&changes) {
@@ -330,14 +332,26 @@ fn takeover(versioned: &VersionedView, identity: &Identity, loaded: &Loaded) -> 
     let on_disk = &loaded.view;
     let mut edits = Vec::new();
     for (name, state) in &loaded.states {
-        let volume = on_disk.volumes.get(name);
-        if let Some(volume) = volume.filter(|_| !versioned.view.volumes.contains_key(name)) {
-            edits.push(Edit::TakeVolume(Box::new(taken_volume(volume, None)), *state));
+        let Some(volume) = on_disk.volumes.get(name) else { continue };
+        let there = versioned.view.volumes.get(name).map(|there| &**there);
+        // Limits of quota have a version of their own, which a first start does not compare.
+        let has_later_limits = |there: &Volume| {
+            there.id == volume.id
+                && there.version <= volume.version
+                && there.quota.version < volume.quota.version
+        };
+        if there.is_none_or(has_later_limits) {
+            edits.push(Edit::TakeVolume(Box::new(taken_volume(volume, there)), *state));
         }
     }
     // Of a pool that has begun they are not taken up again: they may have been deleted while this node was away.
     for (name, snapshot) in on_disk.snapshots.iter() {
-        if !versioned.view.snapshots.contains_key(name) {
+        if versioned
+            .view
+            .snapshots
+            .get(name)
+            .is_none_or(|there| there.created_ms < snapshot.created_ms)
+        {
             edits.push(Edit::PutSnapshot(Box::new((**snapshot).clone())));
         }
     }

@@ -461,3 +461,40 @@ fn a_volume_with_18000_quota_limits_comes_over() {
     assert_eq!(field.each(&NODES, list), [before.as_str(); 3]);
     writer.end(&field.client);
 }
+
+/// The first attempt has written the volume `a` when it meets the one that is too large.
+#[test]
+fn a_takeover_that_was_given_up_keeps_nothing_old() {
+    let node = Sandbox::started(Kind::Stock);
+    for line in [
+        "create a node1:/srv/b/a force",
+        "create z node1:/srv/b/z force",
+        "start a",
+        "quota a enable",
+        "start z",
+        "quota z enable",
+    ] {
+        node.must(&format!("volume {line}"));
+    }
+    node.end("TERM");
+    add_quota_limits(&node, "z", 30_000);
+    let ours = format!("{}/glusterd", our_folder());
+    let start = |daemon: &str| must(&node, &format!("{daemon} --pid-file=/run/glusterd.pid"));
+    start(&ours);
+    node.until("changes are refused", SETTLE, |node| {
+        node.sh("gluster volume set a user.mark 1").err.contains("'glusterd check' names")
+    });
+    must(&node, &format!("{ours} check 2>&1 | grep -q 'Volume z is too large'"));
+    node.end("TERM");
+    start("/usr/sbin/glusterd");
+    node.must("volume set a user.mark since");
+    node.must("volume quota a limit-usage / 1GB");
+    node.must("volume quota z disable");
+    node.end("TERM");
+    start(&ours);
+    node.until("it takes changes", SETTLE, |node| {
+        node.sh("gluster volume set z user.mark 1").exit == 0
+    });
+    assert!(node.must("volume info a").contains("user.mark: since"));
+    assert!(node.must("volume quota a list").contains("1.0GB"));
+}
