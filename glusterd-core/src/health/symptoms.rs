@@ -186,8 +186,9 @@ fn mount_disconnected(node: &str, mount: &DisconnectedMount) -> Finding {
          files on new bricks"
     );
     let remedy = format!(
-        "On {node}: {}. A mount with backup-volfile-servers needs a server whose name does not lead to the loopback, or this \
-         happens at each restart",
+        "If a glusterd of the pool is down or has just come back, the mount may be waiting for that one: look again a minute after its \
+         return. Otherwise, on {node}: {}. A mount with backup-volfile-servers needs a server whose name does not lead to the loopback, or \
+         this happens at each restart",
         mount.remedy()
     );
     let about = format!("{folder} on {node}");
