@@ -15,7 +15,7 @@ use crate::ops::{
 };
 use crate::options::{Needs, NodeFacts};
 use crate::volgen::{Spec, Wire, graph};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -164,8 +164,11 @@ pub async fn refuse_former_task(cx: &PlanContext<'_>, volume: &Volume) -> Result
 /// A process whose daemon is away is not told to stop. It is connected to all bricks, so the other nodes can tell it from a machine that is
 /// off. Waits up to 10 seconds.
 async fn refuse_task_without_daemon(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
-    let away = volume.bricks.iter().find(|brick| !cx.view.alive.contains(&brick.node));
-    let Some(away) = away else { return Ok(()) };
+    let away = volume.bricks.iter().filter(|brick| !cx.view.alive.contains(&brick.node));
+    let away: BTreeSet<&str> = away.map(|brick| brick.host.as_str()).collect();
+    if away.is_empty() {
+        return Ok(());
+    }
     let (request, begun) = (FindRebalancing { volume: volume.name.to_string() }, Instant::now());
     loop {
         let found = cx.ask_all(holders(cx.view, volume), request.clone()).await;
@@ -177,7 +180,7 @@ async fn refuse_task_without_daemon(cx: &PlanContext<'_>, volume: &Volume) -> Re
                 "Rebalance is in progress. Please retry after completion. A rebalance process at {address} is connected to the bricks, and \
                  cannot be stopped while glusterd on {} is away. Bring that back, or end the process. Bricks forget a machine that \
                  is off within a minute.",
-                away.host
+                Vec::from_iter(away).join(", ")
             )));
         }
         tokio::time::sleep(PAUSE).await;
