@@ -346,12 +346,10 @@ fn takeover(versioned: &VersionedView, identity: &Identity, loaded: &Loaded) -> 
     }
     // Of a pool that has begun they are not taken up again: they may have been deleted while this node was away.
     for (name, snapshot) in on_disk.snapshots.iter() {
-        if versioned
-            .view
-            .snapshots
-            .get(name)
-            .is_none_or(|there| there.created_ms < snapshot.created_ms)
-        {
+        if versioned.view.snapshots.get(name).is_none_or(|there| {
+            (there.created_ms, there.volume.version)
+                < (snapshot.created_ms, snapshot.volume.version)
+        }) {
             edits.push(Edit::PutSnapshot(Box::new((**snapshot).clone())));
         }
     }
