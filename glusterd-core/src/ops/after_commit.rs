@@ -59,7 +59,7 @@ impl Engine {
                 (Some(_), None) => false,
             };
         if !goes_back {
-            self.nodes.announce_growth(&commit.converge, until).await;
+            self.nodes.announce_growth(&commit, until).await;
         }
         let left = until.saturating_duration_since(Instant::now());
         let after = self.store.wait_for(revision, left).await;
@@ -131,7 +131,7 @@ impl Engine {
             are_pre_hooks_done: false,
         };
         self.nodes.converge(&change, until).await;
-        self.nodes.announce_growth(&commit.converge, until).await;
+        self.nodes.announce_growth(commit, until).await;
         self.nodes.send_all(&commit.after_take_back, until).await;
         Ok(())
     }

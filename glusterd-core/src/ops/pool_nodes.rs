@@ -3,13 +3,14 @@
 //! Every member that is up acts on a change; a command waits for those that it concerns. One that
 //! goes away meanwhile has not failed; it converges when it comes back.
 
-use super::command::NodeRequests;
+use super::command::{Commit, NodeRequests};
 use super::committed::{CommittedChange, NodeFailed};
 use super::mailbox::Mailbox;
 use super::node::LocalNode;
 use super::request::{AnnounceGrowth, ConvergeTo, NodeRequest, RemoteHooks};
 use super::response::{GONE, NodeResponse};
 use crate::model::{NodeId, VolumeName};
+use crate::store::Edit;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
@@ -99,10 +100,23 @@ impl PoolNodes {
 
     /// Bricks that joined run on every node that is up: now clients hear of them, whichever node they
     /// listen to. A node that does not hear this announces them a while later.
-    pub(super) async fn announce_growth(&self, volumes: &[VolumeName], until: Instant) {
-        let held =
-            |name: &VolumeName| Some((name.to_string(), self.local.converger.held_at(name)?));
-        let volumes: Vec<(String, u32)> = volumes.iter().filter_map(held).collect();
+    pub(super) async fn announce_growth(&self, commit: &Commit, until: Instant) {
+        // This node holds nothing if it has lost the coordination service for a moment, and the others do.
+        let committed = |name: &VolumeName| {
+            commit.edits.iter().find_map(|edit| match edit {
+                Edit::PutVolume(it) if it.name == *name && commit.new_bricks.is_some() => {
+                    Some(it.version)
+                }
+                _ => None,
+            })
+        };
+        let held = |name: &VolumeName| {
+            Some((
+                name.to_string(),
+                self.local.converger.held_at(name).or_else(|| committed(name))?,
+            ))
+        };
+        let volumes: Vec<(String, u32)> = commit.converge.iter().filter_map(held).collect();
         if volumes.is_empty() {
             return;
         }
