@@ -12,7 +12,7 @@ use super::former_bricks::{
 use super::graphs::VolumeGraphs;
 use super::missing_mounts::{await_stranded_mounts, refuse_mounts_without_server};
 use super::motion::{blame_new, by_node, expect_new, mark_new};
-use super::root_layout::keep_root_owner;
+use super::root_attributes::copy_root_attributes;
 use crate::model::{Brick, BrickSpec, Kind, Layout, Refusal, Status, Volume};
 use crate::ops::{
     Access, AwaitClients, CommandHooks, Commit, FindAnyFile, FindOpenFile, JoiningBricks,
@@ -301,10 +301,12 @@ impl Operation for AddBrick {
             // What a client writes that does not know the new copy would be missing on it, and nobody remember.
             let _late_at_worst = cx.ask_here(AwaitClients).await;
         }
-        keep_root_owner(cx, volume, &after).await;
         mark_new(cx, &after, &placed, !empty.is_empty(), self.force).await?;
         if !empty.is_empty() {
             blame_new(cx, &after, empty, false).await?;
+        }
+        if !raises {
+            copy_root_attributes(cx, volume, &placed).await?;
         }
         // The mount of `blame_new` must not wait for the new bricks, so this comes after it.
         if lacks_quorum {

@@ -39,7 +39,7 @@ mod replace_brick;
 mod replication;
 mod replication_workers;
 mod reset;
-mod root_layout;
+mod root_attributes;
 mod second_names;
 mod set;
 mod shards;

@@ -40,7 +40,7 @@ mod node_names;
 mod node_peers;
 mod node_quota;
 mod node_replication;
-mod node_root_layout;
+mod node_root_attributes;
 mod node_roots;
 mod node_snapshots;
 mod node_system;

@@ -196,10 +196,10 @@ requests! {{
     } -> ();
     /// Mark these brick roots as copies that lack everything.
     MarkEmpty: MarkEmpty { paths: Vec<String>, } -> ();
-    /// Whose is this brick's root, and what is its mode?
-    GetOwnerAndMode: GetOwnerAndMode { path: String, } -> String;
-    /// Note on this brick's root that its set has all names there.
-    SetFullLayout: SetFullLayout { path: String, } -> ();
+    /// What has the root of this brick that new bricks should have too? One without the mark of `volume_id` does not say.
+    GetRootAttributes: GetRootAttributes { path: String, volume_id: Uuid, } -> Dict;
+    /// Give that, as an encoded dict, to the root of this new brick.
+    SetRootAttributes: SetRootAttributes { path: String, attributes: Vec<u8>, } -> ();
     /// These bricks are about to start: let clients that ask for their ports wait for them.
     ExpectBricks: ExpectBricks { paths: Vec<String>, } -> ();
     /// Name a file of this brick of which the bricks with these ids all lack something. None, if `reset-brick` has stopped it.

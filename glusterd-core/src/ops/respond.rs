@@ -71,8 +71,8 @@ impl LocalNode {
             NodeRequest::SuspendBrick(r) => response(r, self.suspend_brick(r).await),
             NodeRequest::ResumeBrick(r) => response(r, self.resume_brick(r).await),
             NodeRequest::MarkEmpty(r) => response(r, self.mark_empty(&r.paths).await),
-            NodeRequest::GetOwnerAndMode(r) => response(r, self.owner_and_mode(&r.path).await),
-            NodeRequest::SetFullLayout(r) => response(r, self.set_full_layout(&r.path).await),
+            NodeRequest::GetRootAttributes(r) => response(r, self.root_attributes(r).await),
+            NodeRequest::SetRootAttributes(r) => response(r, self.set_root_attributes(r).await),
             NodeRequest::ExpectBricks(r) => done(async { self.expect_bricks(&r.paths) }).await,
             NodeRequest::FindMounts(r) => response(r, self.find_mounts(&r.volume).await),
             NodeRequest::FindNeighbours(r) => {

@@ -854,3 +854,32 @@ fn the_longest_names_that_stock_runs_with_work() {
     let noted = "ls /var/lib/glusterd/coordination/folders | wc -l";
     field.until("both folders are noted", SETTLE, |field| field.node(1).sh(noted).out == "2\n");
 }
+
+/// With stock's daemon they do not reach the new bricks, and leave the volume with the old ones.
+#[test]
+fn the_root_keeps_access_lists_and_limits_when_its_sets_are_exchanged() {
+    // The user 1500 may write.
+    const ACL: &str = "0x0200000001000700ffffffff02000700dc05000004000500ffffffff10000700ffffffff20000000ffffffff";
+    let field = with_mounted("volume create v node{1,2}:/srv/b/v force");
+    field.must(1, "volume quota v enable");
+    field.must(1, "volume quota v limit-usage / 1GB");
+    let mount = "umount /mnt/m && mount -t glusterfs -o acl node1:/v /mnt/m";
+    let names = "system.posix_acl_access system.posix_acl_default user.note";
+    must(
+        &field.client,
+        &format!(
+            "{mount} && for name in {names}; do setfattr -n $name -v {ACL} /mnt/m || exit; done"
+        ),
+    );
+    field.must(1, "volume add-brick v node3:/srv/b/v force");
+    field.must(1, "volume remove-brick v node{1,2}:/srv/b/v force");
+    must(&field.client, mount);
+    let kept =
+        field.client.sh(&format!("for name in {names}; do getfattr -n $name -e hex /mnt/m; done"));
+    assert_eq!(kept.out.matches(ACL).count(), 3, "{kept:?}");
+    // A limit is listed once the brick has counted something.
+    must(&field.client, "echo x > /mnt/m/f");
+    field.until("the limit is listed", SETTLE, |field| {
+        field.must(3, "volume quota v list").contains("1.0GB")
+    });
+}
