@@ -124,6 +124,22 @@ pub(super) fn scripts(folder: &str) -> Vec<String> {
     names
 }
 
+/// Runs those in `folder` one after the other, and logs how each has ended.
+pub(super) async fn run_scripts(folder: String, run: &HookRun, env: &[(String, String)]) {
+    let listed = folder.clone();
+    for name in super::files::blocking(move || scripts(&listed)).await {
+        let script =
+            super::process::Command::new(format!("{folder}/{name}")).args(run.args.iter().cloned());
+        // Stock's words, for whoever waits for them in the log.
+        let said = format!("script: {} {}", script.program, script.args.join(" "));
+        match super::process::run(&script, env, SCRIPT_BOUND).await {
+            Ok(exit) if exit.is_success() => tracing::info!("Ran {said}"),
+            Ok(exit) => tracing::error!(?exit, "Failed to execute {said}"),
+            Err(err) => tracing::error!(%err, "Failed to execute {said}"),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -131,6 +131,15 @@ fn naming_user(error: io::Error, address: SocketAddr) -> io::Error {
     io::Error::new(error.kind(), format!("{error}, by a process of user {uid}: {look}"))
 }
 
+/// Whether a brick could listen there.
+pub(super) fn is_free(port: u16) -> bool {
+    let Ok(fd) = socket(AddressFamily::INET, SocketType::STREAM, None) else { return false };
+    // As bricks do: connections that have ended keep a port for a minute otherwise.
+    let is_set = sockopt::set_socket_reuseaddr(&fd, true).is_ok();
+    let any = std::net::SocketAddrV4::new(std::net::Ipv4Addr::UNSPECIFIED, port);
+    is_set && bind(&fd, &any).is_ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

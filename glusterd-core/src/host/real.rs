@@ -245,12 +245,7 @@ impl Host for RealHost {
     }
 
     fn port_is_free(&self, port: u16) -> bool {
-        use rustix::net::{AddressFamily, SocketType, bind, socket, sockopt};
-        let Ok(fd) = socket(AddressFamily::INET, SocketType::STREAM, None) else { return false };
-        // As bricks do: connections that have ended keep a port for a minute otherwise.
-        let is_set = sockopt::set_socket_reuseaddr(&fd, true).is_ok();
-        let any = std::net::SocketAddrV4::new(std::net::Ipv4Addr::UNSPECIFIED, port);
-        is_set && bind(&fd, &any).is_ok()
+        super::port_reservation::is_free(port)
     }
 
     fn random(&self) -> u64 {
@@ -286,18 +281,8 @@ impl Host for RealHost {
     }
 
     async fn run_hooks(&self, run: &HookRun) {
-        let folder = self.dirs.hooks(run.event, run.phase.text());
-        let listed = folder.clone();
-        for name in blocking(move || scripts(&listed)).await {
-            let script = Command::new(format!("{folder}/{name}")).args(run.args.iter().cloned());
-            // Stock's words, for whoever waits for them in the log.
-            let said = format!("script: {} {}", script.program, script.args.join(" "));
-            match process::run(&script, &self.env, SCRIPT_BOUND).await {
-                Ok(exit) if exit.is_success() => tracing::info!("Ran {said}"),
-                Ok(exit) => tracing::error!(?exit, "Failed to execute {said}"),
-                Err(err) => tracing::error!(%err, "Failed to execute {said}"),
-            }
-        }
+        super::hooks::run_scripts(self.dirs.hooks(run.event, run.phase.text()), run, &self.env)
+            .await;
     }
 
     fn tell_operators(&self, event: &OperatorEvent) {
