@@ -7,13 +7,17 @@
 
 use super::bricks::PlacedBrick;
 use super::common::{PRE_VALIDATION, all_done};
+use crate::host::{BrickRoot, RootAttributes};
 use crate::model::{Brick, Refusal, Volume};
-use crate::ops::{GetRootAttributes, NodeError, PlanContext, SetRootAttributes};
+use crate::ops::{GetBrickRoot, NodeError, PlanContext, SetRootAttributes};
+
+/// A disk or a node may have failed.
+const ASKED_SETS_MAX: usize = 8;
 
 /// Where nodes of a former build cannot take part, the roots stay as they are, and the log says so.
 ///
 /// # Errors
-/// A new root does not take the owner or the mode.
+/// A new root does not take them.
 pub async fn copy_root_attributes(
     cx: &PlanContext<'_>,
     volume: &Volume,
@@ -27,7 +31,11 @@ pub async fn copy_root_attributes(
     let set = |brick: &PlacedBrick| {
         (
             brick.node,
-            SetRootAttributes { path: brick.spec.path.clone(), attributes: attributes.clone() },
+            SetRootAttributes {
+                path: brick.spec.path.clone(),
+                volume_id: volume.id.0,
+                attributes: attributes.clone(),
+            },
         )
     };
     let mut done = cx.ask_each(placed.iter().map(set).collect()).await;
@@ -38,20 +46,48 @@ pub async fn copy_root_attributes(
     all_done(cx.view, done, PRE_VALIDATION).map(drop)
 }
 
-/// As an encoded dict: what most bricks have of the first set that answers. Sets that stock's daemon has added lack some of it.
-async fn of_oldest_set(cx: &PlanContext<'_>, volume: &Volume) -> Option<Vec<u8>> {
-    for set in volume.bricks.chunks(volume.layout.leaf()) {
-        let up = set.iter().filter(|brick| cx.view.alive.contains(&brick.node));
-        let look = |brick: &Brick| {
-            (brick.node, GetRootAttributes { path: brick.path.clone(), volume_id: volume.id.0 })
+/// Of the oldest set that answers: those that stock's daemon has added lack some of it.
+async fn of_oldest_set(cx: &PlanContext<'_>, volume: &Volume) -> Option<RootAttributes> {
+    let is_up = |brick: &&Brick| cx.view.alive.contains(&brick.node);
+    let sets = volume
+        .bricks
+        .chunks(volume.layout.leaf())
+        .map(|set| Vec::from_iter(set.iter().filter(is_up)));
+    let sets: Vec<_> = sets.filter(|set| !set.is_empty()).take(ASKED_SETS_MAX).collect();
+    let look = |brick: &&Brick| {
+        (brick.node, GetBrickRoot { path: brick.path.clone(), volume_id: volume.id.0 })
+    };
+    let mut answers = cx.ask_each(sets.iter().flatten().map(look).collect()).await.into_iter();
+    sets.iter().find_map(|set| {
+        let found = set.iter().zip(answers.by_ref());
+        current(&Vec::from_iter(
+            found.filter_map(|(brick, (_, root))| Some((brick.id.as_str(), root.ok()?))),
+        ))
+    })
+}
+
+/// `roots`: of one set, with the ids of their bricks. What most of those have that no other one blames, or else most of all.
+fn current(roots: &[(&str, BrickRoot)]) -> Option<RootAttributes> {
+    let rank = |(id, root): &&(&str, BrickRoot)| {
+        let is_blamed = roots.iter().any(|(_, other)| other.blamed.iter().any(|it| it == id));
+        (!is_blamed, roots.iter().filter(|(_, other)| other.attributes == root.attributes).count())
+    };
+    Some(roots.iter().rev().max_by_key(rank)?.1.attributes.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_that_is_behind_does_not_count() {
+        let root = |mode, blamed: &[&str]| BrickRoot {
+            attributes: RootAttributes { mode, ..RootAttributes::default() },
+            blamed: blamed.iter().map(ToString::to_string).collect(),
         };
-        let found = cx.ask_each(up.map(look).collect()).await;
-        let found: Vec<Vec<u8>> =
-            found.into_iter().filter_map(|(_, it)| Some(it.ok()?.encode())).collect();
-        let count = |one: &&Vec<u8>| found.iter().filter(|other| other == one).count();
-        if let Some(usual) = found.iter().rev().max_by_key(count) {
-            return Some(usual.clone());
-        }
+        let mode = |roots: &[(&str, BrickRoot)]| current(roots).map(|it| it.mode);
+        assert_eq!(mode(&[("a", root(1, &[])), ("b", root(2, &["a"]))]), Some(2));
+        assert_eq!(mode(&[("a", root(1, &[])), ("b", root(2, &[])), ("c", root(2, &[]))]), Some(2));
+        assert_eq!(mode(&[]), None);
     }
-    None
 }

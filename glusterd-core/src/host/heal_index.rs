@@ -90,7 +90,7 @@ pub(super) fn blamed_copies(brick: &str) -> io::Result<(BTreeSet<String>, Option
 }
 
 /// `names`: room for the names of all attributes.
-fn blamed_by_file(path: &str, names: &mut [u8]) -> io::Result<Vec<String>> {
+pub(super) fn blamed_by_file(path: &str, names: &mut [u8]) -> io::Result<Vec<String>> {
     let listed = match is_folder_link(path) {
         true => rustix::fs::listxattr(path, &mut names[..]),
         false => rustix::fs::llistxattr(path, &mut names[..]),

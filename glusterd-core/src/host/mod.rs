@@ -8,6 +8,7 @@ mod address;
 mod brick_dir;
 mod brick_entries;
 mod brick_place;
+mod brick_root;
 mod client_mounts;
 mod dirs;
 mod error_text;
@@ -38,6 +39,7 @@ pub use address::Contact;
 pub use brick_dir::{BrickReady, MarkBrick, PrepareBrick, StartBrick, VOLUME_ID, VolumeIdCheck};
 pub use brick_entries::{BrickEntry, EntryPage};
 pub use brick_place::BrickPlace;
+pub use brick_root::{BrickRoot, RootAttributes};
 pub use client_mounts::ClientMount;
 pub use dirs::{Dirs, LOG_DEFAULT, RUN_DEFAULT, SHARED_STORAGE_BRICK, STORE_FOLDER, WORK_DEFAULT};
 pub use error_text::reason;
@@ -306,6 +308,21 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     async fn set_xattr(&self, path: &str, name: &str, value: &[u8]) -> io::Result<()>;
 
     async fn remove_xattr(&self, path: &str, name: &str) -> io::Result<()>;
+
+    /// Of a folder with the volume's mark. The machine in memory has no owners.
+    async fn brick_root(&self, _path: &str, _volume_id: Uuid) -> io::Result<BrickRoot> {
+        Ok(BrickRoot::default())
+    }
+
+    /// Gives them to a folder with the volume's mark, and returns its former ones.
+    async fn replace_root(
+        &self,
+        _path: &str,
+        _volume_id: Uuid,
+        _: &RootAttributes,
+    ) -> io::Result<RootAttributes> {
+        Ok(RootAttributes::default())
+    }
 
     /// What can make snapshots of bricks here, in the order in which a brick is offered to them.
     fn snapshot_drivers(&self) -> Vec<Arc<dyn SnapshotDriver>>;

@@ -5,12 +5,12 @@ use super::brick_dir::{
     check_volume_id, mark_for_good, unmark,
 };
 use super::brick_place::{BrickPlace, place};
+use super::brick_root::{self, BrickRoot, RootAttributes};
 use super::error_text::reason;
 use super::event::{EVENTS_PORT, RejectionPace};
 use super::files::{self, blocking};
 use super::fs::RealFs;
 use super::fs_detail::FsLooks;
-use super::hooks::{SCRIPT_BOUND, scripts};
 use super::process;
 use super::process_group;
 use super::{
@@ -375,6 +375,21 @@ impl Host for RealHost {
     async fn remove_xattr(&self, path: &str, name: &str) -> io::Result<()> {
         let (path, name) = (path.to_owned(), name.to_owned());
         blocking(move || Ok(rustix::fs::lremovexattr(path, name)?)).await
+    }
+
+    async fn brick_root(&self, path: &str, volume_id: Uuid) -> io::Result<BrickRoot> {
+        let path = path.to_owned();
+        blocking(move || brick_root::read(&path, volume_id)).await
+    }
+
+    async fn replace_root(
+        &self,
+        at: &str,
+        id: Uuid,
+        to: &RootAttributes,
+    ) -> io::Result<RootAttributes> {
+        let (path, wanted) = (at.to_owned(), to.clone());
+        blocking(move || brick_root::replace(&path, id, &wanted)).await
     }
 
     fn snapshot_drivers(&self) -> Vec<Arc<dyn SnapshotDriver>> {

@@ -8,9 +8,10 @@
 //! has converged on them, and is up, as every node has to be for that. A node that converges and dies
 //! before it has said so makes the others take the volume back; its note is still there when it returns.
 
-use crate::host::Host;
+use crate::host::{Host, RootAttributes};
 use crate::model::{Refusal, Volume};
 use crate::store::{Freshness, Store, View};
+use crate::supervise::Turns;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -87,6 +88,9 @@ pub struct Marks {
     host: Arc<dyn Host>,
     noted: Mutex<BTreeMap<Uuid, Noted>>,
     written: Notify,
+    /// What folders had before they got the attributes of a volume's root, by its id and their paths.
+    pub(super) former_roots: Mutex<BTreeMap<(Uuid, String), RootAttributes>>,
+    pub(super) root_turns: Turns<String>,
     /// Notes of an earlier one are dealt with.
     cleaned_up: watch::Sender<bool>,
 }
@@ -94,7 +98,14 @@ pub struct Marks {
 impl Marks {
     pub fn new(host: Arc<dyn Host>) -> Marks {
         let cleaned_up = watch::Sender::new(false);
-        Marks { host, noted: Mutex::default(), written: Notify::new(), cleaned_up }
+        Marks {
+            host,
+            noted: Mutex::default(),
+            written: Notify::new(),
+            former_roots: Mutex::default(),
+            root_turns: Default::default(),
+            cleaned_up,
+        }
     }
 
     fn folder(&self) -> String {

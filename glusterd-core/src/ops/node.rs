@@ -262,6 +262,7 @@ impl LocalNode {
         // Who is still marking them looks for the volume afterwards, and must not find it.
         self.catch_up().await;
         for (_, path) in bricks {
+            self.restore_root(volume_id, path).await;
             if let Err(text) = self.host.unmark_brick(path, volume_id).await {
                 tracing::warn!(path, text, "a brick mark of a volume that is not to be stays");
             }

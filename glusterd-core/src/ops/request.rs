@@ -14,7 +14,7 @@ use super::response::{
 use super::roots::NodeRoots;
 use super::session_settings::SettingCheck;
 use crate::health::{BrickTrend, MountsByBrick};
-use crate::host::{BrickEntry, EntryPage, FragmentVersions};
+use crate::host::{BrickEntry, BrickRoot, EntryPage, FragmentVersions, RootAttributes};
 use crate::model::{Brick, Volume};
 use crate::options::NodeFacts;
 use crate::rpc::Dict;
@@ -197,9 +197,11 @@ requests! {{
     /// Mark these brick roots as copies that lack everything.
     MarkEmpty: MarkEmpty { paths: Vec<String>, } -> ();
     /// What has the root of this brick that new bricks should have too? One without the mark of `volume_id` does not say.
-    GetRootAttributes: GetRootAttributes { path: String, volume_id: Uuid, } -> Dict;
-    /// Give that, as an encoded dict, to the root of this new brick.
-    SetRootAttributes: SetRootAttributes { path: String, attributes: Vec<u8>, } -> ();
+    GetBrickRoot: GetBrickRoot { path: String, volume_id: Uuid, } -> BrickRoot;
+    /// Give that to the root of this new brick, which has the mark.
+    SetRootAttributes: SetRootAttributes { path: String, volume_id: Uuid, attributes: RootAttributes, } -> ();
+    /// Give it back what it had before.
+    RestoreRoot: RestoreRoot { path: String, volume_id: Uuid, } -> ();
     /// These bricks are about to start: let clients that ask for their ports wait for them.
     ExpectBricks: ExpectBricks { paths: Vec<String>, } -> ();
     /// Name a file of this brick of which the bricks with these ids all lack something. None, if `reset-brick` has stopped it.
@@ -355,6 +357,9 @@ impl NodeRequest {
         match self {
             NodeRequest::MarkBricks(MarkBricks { volume_id, bricks, force: false }) => {
                 Some(UnmarkBricks { volume_id: *volume_id, bricks: bricks.clone() }.into())
+            }
+            NodeRequest::SetRootAttributes(SetRootAttributes { path, volume_id, .. }) => {
+                Some(RestoreRoot { path: path.clone(), volume_id: *volume_id }.into())
             }
             NodeRequest::ClaimBricks(ClaimBricks { id, .. }) => {
                 Some(GiveUpBricks { id: *id }.into())

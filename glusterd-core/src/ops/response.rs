@@ -42,6 +42,7 @@ pub enum NodeResponse {
     Machines(BTreeSet<String>),
     Volumes(Vec<VolumeBricks>),
     Entries(EntryPage),
+    Root(crate::host::BrickRoot),
     /// The node says no, in stock's words.
     Refused {
         text: String,

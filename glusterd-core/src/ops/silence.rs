@@ -36,7 +36,7 @@ pub(super) fn bounded(request: &NodeRequest, until: Instant) -> Instant {
         | NodeRequest::FindServed(_)
         | NodeRequest::FindNeighbours(_)
         | NodeRequest::FindStranded(_)
-        | NodeRequest::GetRootAttributes(_)
+        | NodeRequest::GetBrickRoot(_)
         | NodeRequest::FindRebalance(_)
         | NodeRequest::FindRebalancing(_)
         | NodeRequest::CheckEncryption(_)
