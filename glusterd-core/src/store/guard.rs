@@ -23,6 +23,9 @@ const COMPRESSED_FROM_BYTES: usize = 4 << 10;
 /// The transaction for `edits` as seen from `versioned`.
 pub fn guarded(pool: Pool, versioned: &VersionedView, edits: &[Edit]) -> Txn {
     let mut txn = uncompressed(pool, versioned, edits);
+    if txn.bytes() <= CHANGE_BYTES_MAX {
+        return txn;
+    }
     // Former builds cannot read what is compressed, and can do without a snapshot better than without a volume.
     let mut order = Vec::from_iter(0..txn.ops.len());
     order.sort_by_key(|at| {
