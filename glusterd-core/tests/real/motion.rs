@@ -828,7 +828,7 @@ fn the_root_keeps_owner_and_mode_when_a_second_set_comes() {
     let writer = Writer::begin(&field.client);
     // A folder of an attempt that is taken back would give its next volume these rights.
     must(field.node(3), "mount --bind /bin/false /usr/sbin/glusterfsd");
-    refused(&field, "volume add-brick v node3:/srv/b/x{1,2,3} force", "");
+    refused(&field, "volume add-brick v node3:/srv/b/x{1,2,3} force", "Commit failed on node3");
     must(field.node(3), "umount /usr/sbin/glusterfsd");
     assert_eq!(field.node(3).sh("stat -c %u:%g:%a /srv/b/x1").out, "0:0:755\n");
     field.must(1, "volume add-brick v node{1,2,3}:/srv/b/v2 force");
