@@ -6,7 +6,7 @@ use std::io::{Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-/// Bytes a dump may have. Each snapshot has its volume's bricks and quota limits, so hundreds of them may take 100 MB for one volume.
+/// Bytes a dump may have. Each snapshot has its volume's bricks and quota limits, and a volume may have hundreds.
 const DUMP_MAX: u64 = 2 << 30;
 
 /// Passwords of volumes are in it, so it is for root alone; a file that was there stays whole

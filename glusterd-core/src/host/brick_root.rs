@@ -1,6 +1,6 @@
 //! What the roots of all bricks of a volume should have alike: owner, mode, access lists, limits of quota and users' attributes.
 //!
-//! All is done on one descriptor that has the volume's mark, so a link in the folder's place gives nobody another folder.
+//! Changes are made through one descriptor that has the volume's mark, so a link in the folder's place gives nobody another folder.
 
 use super::brick_dir::VOLUME_ID;
 use rustix::fs::{self, Gid, Mode, OFlags, Uid, XattrFlags};

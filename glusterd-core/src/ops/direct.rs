@@ -22,7 +22,7 @@ const BRICK_LOOKS: &[BrickProc] = &[BrickProc::XLATOR_INFO, BrickProc::STATUS];
 const SERVICE_LOOKS: &[BrickProc] =
     &[BrickProc::XLATOR_OP, BrickProc::NODE_STATUS, BrickProc::NODE_BITROT];
 
-/// The longest response other than a dict: that of a node which knows later versions of volumes with 40,000 bricks.
+/// The longest response other than a dict. Those that list the bricks of volumes are the longest.
 const LIST_BYTES_MAX: usize = 8 << 20;
 
 impl NodeRequest {

@@ -23,7 +23,7 @@ const FORMAT_WITH_SESSIONS: u32 = 3;
 /// Of a record of any kind that holds another one, compressed.
 const FORMAT_COMPRESSED: u32 = 4;
 
-/// Of a record before it is compressed: that of a snapshot with 25,000 bricks.
+/// Of a record before it is compressed: 32 times what is stored without that.
 const PLAIN_BYTES_MAX: usize = 16 << 20;
 /// zlib's usual one.
 const COMPRESSION_LEVEL: u8 = 6;
