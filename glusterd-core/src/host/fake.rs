@@ -3,6 +3,7 @@
 //! For tests of everything above this module. Nothing here may look at the real machine; chance
 //! comes from the seed alone.
 
+mod brick_files;
 mod faults;
 mod launched;
 mod made_up;
@@ -14,9 +15,9 @@ mod state;
 use super::brick_dir::{check, check_start, check_volume_id, mark, mount_dir, mount_root, unmark};
 use super::fs::BrickFs;
 use super::{
-    BrickEntry, BrickPlace, BrickReady, BrickUsage, Command, Contact, Dirs, EntryPage, Exit,
-    FsDetail, HookRun, Host, MarkBrick, OperatorEvent, PrepareBrick, Process, ProcessRef,
-    ProcessUsage, Signal, SnapshotDriver, StartBrick, VolumeIdCheck,
+    BrickPlace, BrickReady, BrickUsage, Command, Contact, Dirs, Exit, FsDetail, HookRun, Host,
+    MarkBrick, OperatorEvent, PrepareBrick, Process, ProcessRef, ProcessUsage, Signal,
+    SnapshotDriver, StartBrick, VolumeIdCheck,
 };
 use async_trait::async_trait;
 pub use faults::{Faults, ROOMY};
@@ -113,30 +114,6 @@ impl Host for FakeHost {
     async fn brick_usage(&self, path: &str, _: usize) -> io::Result<BrickUsage> {
         self.fs.device(path)?;
         Ok(self.state.lock().faults.usage.get(path).copied().unwrap_or(ROOMY))
-    }
-
-    async fn file_of_volume(&self, at: &str, _: Option<&str>) -> io::Result<Option<String>> {
-        self.fs.device(at).map(|_| None)
-    }
-
-    async fn entries_after(&self, brick: &str, _: &str) -> io::Result<EntryPage> {
-        self.fs.device(brick).map(|_| EntryPage::default())
-    }
-
-    async fn first_conflict(&self, brick: &str, _: &[BrickEntry]) -> io::Result<Option<String>> {
-        self.fs.device(brick).map(|_| None)
-    }
-
-    async fn unhealed_file(&self, path: &str, _: &[String]) -> io::Result<Option<Uuid>> {
-        self.fs.device(path).map(|_| None)
-    }
-
-    async fn fragment_versions(
-        &self,
-        path: &str,
-        _: Option<Vec<Uuid>>,
-    ) -> io::Result<super::FragmentVersions> {
-        self.fs.device(path).map(|_| Default::default())
     }
 
     async fn free_pid_file(&self, _: &str) -> io::Result<bool> {

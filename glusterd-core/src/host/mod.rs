@@ -7,6 +7,7 @@ mod access_list;
 mod address;
 mod brick_dir;
 mod brick_entries;
+mod brick_files;
 mod brick_place;
 mod brick_root;
 mod client_mounts;
@@ -30,6 +31,7 @@ mod port_reservation;
 mod process;
 mod process_group;
 mod real;
+mod real_brick_files;
 mod release;
 mod snapshot;
 mod tcp_table;
@@ -38,6 +40,7 @@ mod usage;
 pub use address::Contact;
 pub use brick_dir::{BrickReady, MarkBrick, PrepareBrick, StartBrick, VOLUME_ID, VolumeIdCheck};
 pub use brick_entries::{BrickEntry, EntryPage};
+pub use brick_files::BrickFiles;
 pub use brick_place::BrickPlace;
 pub use brick_root::{BrickRoot, RootAttributes};
 pub use client_mounts::ClientMount;
@@ -79,7 +82,7 @@ use uuid::Uuid;
 /// Blocking work runs on threads of its own; a brick's file system that hangs holds up the caller
 /// alone. Texts in `Err(String)` go to users as they stand.
 #[async_trait]
-pub trait Host: fmt::Debug + Send + Sync + 'static {
+pub trait Host: BrickFiles + fmt::Debug + Send + Sync + 'static {
     fn dirs(&self) -> &Dirs;
 
     /// Whether `ask.path` may become a brick; makes the directory, leaves no other mark.
@@ -121,26 +124,6 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// Room on the file system of a brick, and how many of its files wait to be healed, counted up to
     /// `to_heal_max`.
     async fn brick_usage(&self, path: &str, to_heal_max: usize) -> io::Result<BrickUsage>;
-
-    /// The name of a file or folder that a volume has made in `folder` of a brick, other than `but`.
-    async fn file_of_volume(&self, folder: &str, but: Option<&str>) -> io::Result<Option<String>>;
-
-    /// A page of the files and folders of a brick: those after the path `after`, which is empty for the first page.
-    async fn entries_after(&self, brick: &str, after: &str) -> io::Result<EntryPage>;
-
-    /// The path of the first of another set's files and folders that cannot be in one volume with those of this brick.
-    async fn first_conflict(&self, brick: &str, of: &[BrickEntry]) -> io::Result<Option<String>>;
-
-    /// The gfid of a file or folder of a brick of which all the bricks with these ids lack something. An error also if too many
-    /// files wait to be healed to look at all of them.
-    async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>>;
-
-    /// Of a brick of a dispersed volume: those of `gfids` that it has, or else those that other bricks may lack.
-    async fn fragment_versions(
-        &self,
-        path: &str,
-        gfids: Option<Vec<Uuid>>,
-    ) -> io::Result<FragmentVersions>;
 
     /// `None`: it has ended.
     async fn process_usage(&self, pid: i32) -> Option<ProcessUsage>;
@@ -308,21 +291,6 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     async fn set_xattr(&self, path: &str, name: &str, value: &[u8]) -> io::Result<()>;
 
     async fn remove_xattr(&self, path: &str, name: &str) -> io::Result<()>;
-
-    /// Of a folder with the volume's mark. The machine in memory has no owners.
-    async fn brick_root(&self, _path: &str, _volume_id: Uuid) -> io::Result<BrickRoot> {
-        Ok(BrickRoot::default())
-    }
-
-    /// Gives them to a folder with the volume's mark, and returns its former ones.
-    async fn replace_root(
-        &self,
-        _path: &str,
-        _volume_id: Uuid,
-        _: &RootAttributes,
-    ) -> io::Result<RootAttributes> {
-        Ok(RootAttributes::default())
-    }
 
     /// What can make snapshots of bricks here, in the order in which a brick is offered to them.
     fn snapshot_drivers(&self) -> Vec<Arc<dyn SnapshotDriver>>;

@@ -5,7 +5,6 @@ use super::brick_dir::{
     check_volume_id, mark_for_good, unmark,
 };
 use super::brick_place::{BrickPlace, place};
-use super::brick_root::{self, BrickRoot, RootAttributes};
 use super::error_text::reason;
 use super::event::{EVENTS_PORT, RejectionPace};
 use super::files::{self, blocking};
@@ -14,8 +13,8 @@ use super::fs_detail::FsLooks;
 use super::process;
 use super::process_group;
 use super::{
-    BrickEntry, BrickUsage, Command, Contact, Dirs, EntryPage, Exit, FsDetail, HookRun, Host,
-    OperatorEvent, Process, ProcessRef, ProcessUsage, Signal, SnapshotDriver,
+    BrickUsage, Command, Contact, Dirs, Exit, FsDetail, HookRun, Host, OperatorEvent, Process,
+    ProcessRef, ProcessUsage, Signal, SnapshotDriver,
 };
 use async_trait::async_trait;
 use std::io;
@@ -104,35 +103,6 @@ impl Host for RealHost {
     async fn brick_usage(&self, path: &str, to_heal_max: usize) -> io::Result<BrickUsage> {
         let path = path.to_owned();
         blocking(move || super::usage::brick_usage(&path, to_heal_max)).await
-    }
-
-    async fn file_of_volume(&self, folder: &str, but: Option<&str>) -> io::Result<Option<String>> {
-        let (folder, but) = (folder.to_owned(), but.map(str::to_owned));
-        blocking(move || super::former_files::file_of_volume(&folder, but.as_deref())).await
-    }
-
-    async fn entries_after(&self, brick: &str, after: &str) -> io::Result<EntryPage> {
-        let (brick, after) = (brick.to_owned(), after.to_owned());
-        blocking(move || super::brick_entries::entries_after(&brick, &after)).await
-    }
-
-    async fn first_conflict(&self, brick: &str, of: &[BrickEntry]) -> io::Result<Option<String>> {
-        let (brick, entries) = (brick.to_owned(), of.to_vec());
-        blocking(move || super::brick_entries::first_conflict(&brick, &entries)).await
-    }
-
-    async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>> {
-        let (path, ids) = (path.to_owned(), ids.to_vec());
-        blocking(move || super::heal_index::unhealed_file(&path, &ids)).await
-    }
-
-    async fn fragment_versions(
-        &self,
-        path: &str,
-        gfids: Option<Vec<Uuid>>,
-    ) -> io::Result<super::FragmentVersions> {
-        let path = path.to_owned();
-        blocking(move || super::heal_index::fragment_versions(&path, gfids)).await
     }
 
     async fn free_pid_file(&self, pid_file: &str) -> io::Result<bool> {
@@ -375,21 +345,6 @@ impl Host for RealHost {
     async fn remove_xattr(&self, path: &str, name: &str) -> io::Result<()> {
         let (path, name) = (path.to_owned(), name.to_owned());
         blocking(move || Ok(rustix::fs::lremovexattr(path, name)?)).await
-    }
-
-    async fn brick_root(&self, path: &str, volume_id: Uuid) -> io::Result<BrickRoot> {
-        let path = path.to_owned();
-        blocking(move || brick_root::read(&path, volume_id)).await
-    }
-
-    async fn replace_root(
-        &self,
-        at: &str,
-        id: Uuid,
-        to: &RootAttributes,
-    ) -> io::Result<RootAttributes> {
-        let (path, wanted) = (at.to_owned(), to.clone());
-        blocking(move || brick_root::replace(&path, id, &wanted)).await
     }
 
     fn snapshot_drivers(&self) -> Vec<Arc<dyn SnapshotDriver>> {

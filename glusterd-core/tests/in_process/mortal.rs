@@ -10,9 +10,10 @@ use coord_api::{
 };
 use glusterd_core::host::fake::FakeHost;
 use glusterd_core::host::{
-    BrickPlace, BrickReady, BrickUsage, ClientMount, Command, Contact, Dirs, Exit, FsDetail,
-    HookRun, Host, MarkBrick, OperatorEvent, PlannedSnapshot, PrepareBrick, Process, ProcessRef,
-    ProcessUsage, Signal, SnapshotDriver, SnapshotSpace, StartBrick, VolumeIdCheck,
+    BrickEntry, BrickFiles, BrickPlace, BrickReady, BrickRoot, BrickUsage, ClientMount, Command,
+    Contact, Dirs, EntryPage, Exit, FragmentVersions, FsDetail, HookRun, Host, MarkBrick,
+    OperatorEvent, PlannedSnapshot, PrepareBrick, Process, ProcessRef, ProcessUsage,
+    RootAttributes, Signal, SnapshotDriver, SnapshotSpace, StartBrick, VolumeIdCheck,
 };
 use glusterd_core::membership::{MemberClient, Unanswered};
 use glusterd_core::model::{BrickMount, NodeId, Peer};
@@ -183,30 +184,6 @@ macro_rules! through {
                 self.host.mark_brick(mark).await
             }
 
-            async fn file_of_volume(&self, at: &str, but: Option<&str>) -> io::Result<Option<String>> {
-                self.host.file_of_volume(at, but).await
-            }
-
-            async fn entries_after(&self, brick: &str, after: &str) -> io::Result<glusterd_core::host::EntryPage> {
-                self.host.entries_after(brick, after).await
-            }
-
-            async fn first_conflict(&self, brick: &str, of: &[glusterd_core::host::BrickEntry]) -> io::Result<Option<String>> {
-                self.host.first_conflict(brick, of).await
-            }
-
-            async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>> {
-                self.host.unhealed_file(path, ids).await
-            }
-
-            async fn fragment_versions(
-                &self,
-                path: &str,
-                gfids: Option<Vec<Uuid>>,
-            ) -> io::Result<glusterd_core::host::FragmentVersions> {
-                self.host.fragment_versions(path, gfids).await
-            }
-
             async fn free_pid_file(&self, pid_file: &str) -> io::Result<bool> {
                 self.host.free_pid_file(pid_file).await
             }
@@ -278,6 +255,46 @@ through! {
     lstat_dir(&self, path: &str) -> io::Result<()>;
     is_same_folder(&self, one: &str, other: &str) -> io::Result<bool>;
     folder_identity(&self, path: &str) -> io::Result<String>;
+}
+
+#[async_trait]
+impl BrickFiles for MortalHost {
+    async fn file_of_volume(&self, at: &str, but: Option<&str>) -> io::Result<Option<String>> {
+        self.host.file_of_volume(at, but).await
+    }
+
+    async fn entries_after(&self, brick: &str, after: &str) -> io::Result<EntryPage> {
+        self.host.entries_after(brick, after).await
+    }
+
+    async fn first_conflict(&self, brick: &str, of: &[BrickEntry]) -> io::Result<Option<String>> {
+        self.host.first_conflict(brick, of).await
+    }
+
+    async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>> {
+        self.host.unhealed_file(path, ids).await
+    }
+
+    async fn fragment_versions(
+        &self,
+        path: &str,
+        gfids: Option<Vec<Uuid>>,
+    ) -> io::Result<FragmentVersions> {
+        self.host.fragment_versions(path, gfids).await
+    }
+
+    async fn brick_root(&self, path: &str, volume_id: Uuid) -> io::Result<BrickRoot> {
+        self.host.brick_root(path, volume_id).await
+    }
+
+    async fn replace_root(
+        &self,
+        path: &str,
+        volume_id: Uuid,
+        to: &RootAttributes,
+    ) -> io::Result<RootAttributes> {
+        self.host.replace_root(path, volume_id, to).await
+    }
 }
 
 #[derive(Debug)]
