@@ -51,6 +51,7 @@ impl EtcdHandle {
             members,
             limits: crate::LIMITS,
             in_memory: false,
+            shortage: watch.shortage(),
         };
         let runtime = worker.handle().clone();
         let (hubs, info) = (Hubs::default(), Mutex::new(info));
@@ -66,6 +67,7 @@ impl EtcdHandle {
                 let Some(owner) = weak.upgrade() else { return };
                 let mut info = owner.info.lock();
                 (info.server_version, info.members) = (watch.version.clone(), watch.members());
+                info.shortage = watch.shortage();
             }
         });
         Ok(EtcdHandle { core, owner })

@@ -4,7 +4,7 @@ use crate::attempt::AttemptError;
 use crate::cluster_size::own_cluster;
 use crate::login::EtcdLogin;
 use crate::pool::{CallKind, ConnectionPool};
-use coord_api::{ErrorKind, Member, ServerProblem};
+use coord_api::{ErrorKind, Member, ServerProblem, Shortage};
 use etcd_client::Client;
 use futures_util::future::join_all;
 use std::net::IpAddr;
@@ -14,6 +14,8 @@ use tokio::time::{Instant, timeout};
 
 /// A server that takes longer to tell its status is silent.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
+/// Half of etcd's usual quota. Servers before 3.6 do not tell theirs.
+const WARNED_FROM_BYTES: i64 = 1 << 30;
 
 /// What was found out last.
 pub(crate) struct MemberWatch {
@@ -22,6 +24,8 @@ pub(crate) struct MemberWatch {
     pub version: String,
     /// etcd's own id of the cluster, and the members by their ids.
     cluster: u64,
+    /// Of the database, without the room that a compaction has freed.
+    used_bytes: i64,
     members: Vec<(u64, Member)>,
     /// In the order of the address.
     servers: Vec<NamedServer>,
@@ -38,7 +42,14 @@ struct NamedServer {
 impl MemberWatch {
     pub fn new(pool: Arc<ConnectionPool>) -> MemberWatch {
         let servers = pool.login().endpoints.iter().map(|_| NamedServer::default()).collect();
-        MemberWatch { pool, version: String::new(), cluster: 0, members: Vec::new(), servers }
+        MemberWatch {
+            pool,
+            version: String::new(),
+            cluster: 0,
+            used_bytes: 0,
+            members: Vec::new(),
+            servers,
+        }
     }
 
     /// Asks the cluster for its version and members. What was known stays if it does not answer.
@@ -61,6 +72,11 @@ impl MemberWatch {
         self.members = members.members().iter().map(|m| (m.id(), member(m))).collect();
         self.version = status.version().to_owned();
         self.cluster = status.header().map_or(0, |header| header.cluster_id());
+        self.used_bytes = status.raft_used_db_size();
+    }
+
+    pub fn shortage(&self) -> Option<Shortage> {
+        shortage(self.used_bytes)
     }
 
     /// Asks each server of the address how it is. A single one is not asked: the handle's health tells of it.
@@ -121,6 +137,16 @@ impl NamedServer {
                 .then_some(ServerProblem::Silent),
         };
     }
+}
+
+/// etcd keeps all former values unless it is told otherwise, and daemons write how they are also when nothing is changed.
+fn shortage(used_bytes: i64) -> Option<Shortage> {
+    (used_bytes >= WARNED_FROM_BYTES).then(|| Shortage {
+        reason: "etcd holds more than 1 GiB. At its quota, which is 2 GiB unless it was raised, it refuses all changes".to_owned(),
+        remedy: "Start its servers with --auto-compaction-retention=1h, so that they forget former values; 'etcdctl compact \
+                 REVISION' does it once"
+            .to_owned(),
+    })
 }
 
 /// Where clients reach a member that advertises `url`. Many advertise `localhost`, which is another

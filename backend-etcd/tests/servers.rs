@@ -188,3 +188,28 @@ async fn a_server_that_has_become_a_cluster_of_its_own_is_named_and_not_used() {
     assert!(c.txn(Txn::new().put(&key("k"), "lost")).await.is_err());
     assert!(Etcd.open(&url, OpenOpts::default()).await.is_err());
 }
+
+/// One key of half a megabyte is all that is stored.
+#[tokio::test]
+async fn former_values_that_fill_half_of_the_quota_are_told_until_they_are_compacted() {
+    let cluster = Cluster::etcd(1, &EtcdOpts::default()).unwrap();
+    let url = format!("etcd://{}/a", cluster.hosts());
+    let (c, value) = (open(&url).await, "x".repeat(500 << 10));
+    c.ensure_space(&space(), SpaceKind::Persistent).await.unwrap();
+    assert_eq!(c.info().shortage, None);
+    for _ in 0..2200 {
+        put(&*c, "k", &value).await;
+    }
+    let becomes = async |is_short: bool| {
+        while c.info().shortage.is_some() != is_short {
+            // etcd counts when it writes.
+            put(&*c, "k", "v").await;
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    };
+    timeout(Duration::from_secs(90), becomes(true)).await.expect("it is told");
+    let mut client = etcd_client::Client::connect([cluster.hosts()], None).await.unwrap();
+    let revision = client.status().await.unwrap().header().unwrap().revision();
+    client.compact(revision, None).await.unwrap();
+    timeout(Duration::from_secs(90), becomes(false)).await.expect("it ends");
+}

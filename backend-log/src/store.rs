@@ -180,6 +180,7 @@ impl StoreAccess for LogStore {
             members: service.members,
             limits: LIMITS,
             in_memory: service.in_memory,
+            shortage: None,
         }
     }
 

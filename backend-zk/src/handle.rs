@@ -70,6 +70,7 @@ impl ZkHandle {
             members,
             limits: crate::LIMITS,
             in_memory: false,
+            shortage: None,
         };
         let runtime = worker.handle().clone();
         let (hubs, info) = (Hubs::default(), Mutex::new(info));

@@ -115,6 +115,15 @@ pub struct Info {
     pub limits: Limits,
     /// Whether the servers write nothing to disks: all is lost when all of them have stopped.
     pub in_memory: bool,
+    /// Set while the service is on its way to refusing changes for lack of room.
+    pub shortage: Option<Shortage>,
+}
+
+/// Two texts for people, in the words of the service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Shortage {
+    pub reason: String,
+    pub remedy: String,
 }
 
 impl Info {
@@ -127,6 +136,7 @@ impl Info {
             members: Vec::new(),
             limits: Limits::CONTRACT,
             in_memory: false,
+            shortage: None,
         }
     }
 }

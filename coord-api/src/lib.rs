@@ -50,7 +50,7 @@ pub use backend::{Backend, OpenOpts};
 pub use carried::CarriedRecords;
 pub use connect::{connect_to_any, connect_to_any_from_root_port};
 pub use coordinator::{
-    ClusterId, Coordinator, CoordinatorExt, Health, Info, Member, ServerProblem,
+    ClusterId, Coordinator, CoordinatorExt, Health, Info, Member, ServerProblem, Shortage,
     check_cluster_size, if_declared,
 };
 pub use entry::{Consistency, Entry, ReadOpts, Snapshot};

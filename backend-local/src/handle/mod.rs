@@ -51,5 +51,6 @@ pub fn info(status: &ClusterStatus) -> Info {
         members: status.voters().map(member).collect(),
         limits: LIMITS,
         in_memory: false,
+        shortage: None,
     }
 }

@@ -234,6 +234,7 @@ impl Coordinator for Handle {
             }],
             limits: LIMITS,
             in_memory: false,
+            shortage: None,
         }
     }
 

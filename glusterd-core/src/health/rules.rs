@@ -75,6 +75,7 @@ pub fn findings(facts: PoolFacts<'_>) -> Vec<Finding> {
     found.extend(server_quorum_lost(facts.view));
     found.extend(no_third_voter(facts));
     found.extend(facts.in_memory.then(kept_in_memory));
+    found.extend(facts.servers.filling());
     found.extend(releases_differ(facts));
     found.extend(op_version_behind(facts));
     found.extend(facts.late.iter().map(schedule_late));

@@ -4,7 +4,7 @@ use super::finding::{Finding, Severity, finding};
 use crate::host::Host;
 use crate::model::NodeId;
 use crate::store::{Store, View};
-use coord_api::{Member, ServerProblem};
+use coord_api::{Info, Member, ServerProblem, Shortage};
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,9 +22,14 @@ pub struct ServerFacts<'a> {
     pub all: &'a [Member],
     /// Names of those that take no connections or do not serve; masters of the built-in store are not called.
     pub silent: &'a [String],
+    pub shortage: Option<&'a Shortage>,
 }
 
-impl ServerFacts<'_> {
+impl<'a> ServerFacts<'a> {
+    pub fn of(service: &'a Info, silent: &'a [String]) -> ServerFacts<'a> {
+        ServerFacts { all: &service.members, silent, shortage: service.shortage.as_ref() }
+    }
+
     /// Of the built-in store: masters whose nodes are away. `name_of` gives a node's name for people.
     pub fn lost_masters(self, view: &View, name_of: impl Fn(NodeId) -> String) -> Vec<Finding> {
         let masters = self.all.iter().filter_map(|master| master.name.parse().ok().map(NodeId));
@@ -63,6 +68,11 @@ impl ServerFacts<'_> {
             self.finding("server-lost", "server", name, self.silent.len(), remedy)
         };
         self.silent.iter().map(server).collect()
+    }
+
+    pub fn filling(self) -> Option<Finding> {
+        let Shortage { reason, remedy } = self.shortage?.clone();
+        Some(finding("service-filling", Severity::Warning, "", reason, remedy))
     }
 
     fn finding(self, code: &str, kind: &str, name: &str, lost: usize, remedy: String) -> Finding {
@@ -110,10 +120,21 @@ mod tests {
     use crate::supervise::sample::{ME, OTHER, view, with_other};
 
     #[test]
+    fn a_service_that_fills_is_named_in_its_own_words() {
+        let shortage = Shortage { reason: "full".into(), remedy: "empty it".into() };
+        let found = ServerFacts { shortage: Some(&shortage), ..ServerFacts::default() }.filling();
+        assert_eq!(
+            found.map(|it| [it.code, it.remedy]),
+            Some(["service-filling", "empty it"].map(String::from))
+        );
+        assert_eq!(ServerFacts::default().filling(), None);
+    }
+
+    #[test]
     fn a_master_is_lost_while_its_node_is_away() {
         let member = |name: String| Member { name, address: None, leader: None, problem: None };
         let all = [ME.to_string(), OTHER.to_string(), NodeId::fresh().to_string()].map(member);
-        let facts = ServerFacts { all: &all, silent: &[] };
+        let facts = ServerFacts { all: &all, ..ServerFacts::default() };
         let mut view = with_other(view(vec![]));
         view.alive = [ME].into();
         let [lost] = &facts.lost_masters(&view, |_| "b".to_owned())[..] else { panic!("one") };

@@ -75,7 +75,7 @@ pub async fn judge(
                 reports: &reports,
                 built_in_store: service.backend == "local",
                 in_memory: service.in_memory,
-                servers: ServerFacts { all: &service.members, silent: &silent },
+                servers: ServerFacts::of(&service, &silent),
                 late: &late,
                 split_brain: &split_brain,
                 without_key: &without_key,
