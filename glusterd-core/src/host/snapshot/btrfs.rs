@@ -12,6 +12,7 @@ use crate::host::brick_dir::mount_dir;
 use crate::model::{BTRFS_MOUNTS, BrickMount};
 use async_trait::async_trait;
 use std::io::ErrorKind;
+use std::path::Path;
 
 const BTRFS: &str = "btrfs";
 /// Users can reach the top where it is mounted, and snapshots show what lay in closed folders.
@@ -66,6 +67,13 @@ fn nested<'t>(shown: &str, listed: &'t str, mount_dir: &str) -> Option<&'t str> 
         brick => path.strip_prefix(brick)?.strip_prefix('/'),
     };
     listed.lines().find_map(|line| inside(line.split_once(" path ")?.1))
+}
+
+/// Whether a subvolume below the root is the brick, or has it. The root was taken wrongly then, and the brick would be empty in its snapshot.
+fn is_in_lower_subvolume(shown: &str, listed: &str, mount_dir: &str) -> bool {
+    let brick = format!("{}{mount_dir}", from_top(shown));
+    let mut below = listed.lines().filter_map(|line| Some(line.split_once(" path ")?.1));
+    below.any(|path| Path::new(brick.trim_matches('/')).starts_with(path))
 }
 
 /// In what `filesystem show` says.
@@ -176,6 +184,9 @@ impl SnapshotDriver for Btrfs {
         })?;
         let listed = said(host, BTRFS, &["subvolume", "list", "-o", &root]).await;
         let listed = listed.ok_or_else(|| format!("'btrfs subvolume list -o {root}' fails"))?;
+        if is_in_lower_subvolume(&shown, &listed, &mount_dir) {
+            return Err(format!("'btrfs subvolume show' has failed for the subvolume of {path}"));
+        }
         let inside = nested(&shown, &listed, &mount_dir);
         if from_top(&shown).is_empty() && mount_dir == "/" {
             return Err(no_subvolume(&mounted, inside));
@@ -283,6 +294,15 @@ mod tests {
         assert_eq!(nested("/\n", "ID 1 gen 1 top level 5 path brick/x\n", "/brick"), Some("x"));
         assert_eq!(nested("b1\n", listed, "/"), Some("brick/in side"));
         assert_eq!(nested("/\n", "ID 1 gen 1 top level 5 path x_0\n", "/"), Some("x_0"));
+    }
+
+    #[test]
+    fn a_root_above_the_bricks_subvolume_is_noticed() {
+        let listed = "ID 258 gen 9 top level 257 path data/b1\n";
+        for (mount_dir, want) in [("/b1", true), ("/b1/brick", true), ("/b10", false), ("/", false)]
+        {
+            assert_eq!(is_in_lower_subvolume("data\n", listed, mount_dir), want, "{mount_dir}");
+        }
     }
 
     #[test]
