@@ -3,14 +3,18 @@
 //! Facts: glusterd-snapshot.c:3700-3790, 4630-4870, glusterd-snapshot-utils.c:2560-2720 (v10.3); the calls as
 //! recorded.
 
-use super::mounts::{bound_folder, mount, mount_of_path, must, said, unmount};
+use super::mounts::{bound_folder, mount, mount_of_path, must, must_within, said, unmount};
 use super::{PlannedSnapshot, SnapshotDriver, SnapshotSpace};
 use crate::host::Host;
 use crate::host::brick_dir::mount_dir;
 use crate::model::BrickMount;
 use async_trait::async_trait;
+use std::time::Duration;
 
 const LVS: &str = "/sbin/lvs";
+/// LVM suspends a device while it changes it, for as long as the disk needs to take what waits. If it is killed meanwhile, the
+/// device stays so, and the brick on it hangs.
+const CHANGE_BOUND: Duration = Duration::from_secs(3600);
 const LVCREATE: &str = "/sbin/lvcreate";
 
 const NO_PROGRAMS: &str = "LVM commands not found, snapshot functionality is disabled";
@@ -144,11 +148,11 @@ impl SnapshotDriver for ThinLvm {
         let origin = mount_of_path(host, from).await.ok_or_else(|| format!("{from}: no mount"))?;
         let args = ["-s", &origin.device, "--setactivationskip", "n", "--name", &to.device];
         // Writers wait: whether one of that name is there is only looked at when it is in the way.
-        match must(host, LVCREATE, &args).await {
+        match must_within(host, LVCREATE, &args, CHANGE_BOUND).await {
             Ok(()) => Ok(()),
             Err(_) => {
                 self.remove(host, to).await?;
-                must(host, LVCREATE, &args).await
+                must_within(host, LVCREATE, &args, CHANGE_BOUND).await
             }
         }
     }
@@ -171,7 +175,7 @@ impl SnapshotDriver for ThinLvm {
     async fn remove(&self, host: &dyn Host, what: &BrickMount) -> Result<(), String> {
         let what = with_device(host, what).await?;
         match is_there(host, &what.device).await? {
-            true => must(host, "/sbin/lvremove", &["-f", &what.device]).await,
+            true => must_within(host, "/sbin/lvremove", &["-f", &what.device], CHANGE_BOUND).await,
             false => Ok(()),
         }
     }

@@ -110,8 +110,18 @@ pub(super) async fn said(host: &dyn Host, program: &str, args: &[&str]) -> Optio
 /// # Errors
 /// The program and how it ended.
 pub(super) async fn must(host: &dyn Host, program: &str, args: &[&str]) -> Result<(), String> {
+    must_within(host, program, args, PROGRAM_BOUND).await
+}
+
+/// As [`must`]; the program is killed after `bound`.
+pub(super) async fn must_within(
+    host: &dyn Host,
+    program: &str,
+    args: &[&str],
+    bound: Duration,
+) -> Result<(), String> {
     let command = Command::new(program).args(args.iter().copied());
-    match host.run(&command, PROGRAM_BOUND).await {
+    match host.run(&command, bound).await {
         Ok(exit) if exit.is_success() => Ok(()),
         Ok(exit) => Err(format!("'{program} {}' ended with {exit:?}", args.join(" "))),
         Err(error) => Err(format!("{program}: {error}")),
