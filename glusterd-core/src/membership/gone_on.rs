@@ -151,6 +151,7 @@ fn member_elsewhere(cause: HoldCause) -> Option<NodeId> {
         HoldCause::StockMember(_)
         | HoldCause::Copy
         | HoldCause::SetBack
+        | HoldCause::Unreadable
         | HoldCause::OtherStore => None,
     }
 }

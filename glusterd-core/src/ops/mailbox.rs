@@ -234,7 +234,7 @@ impl Mailbox {
         let mut places = self.store.membership();
         let mut views = self.store.followed();
         let current = |versioned: &crate::store::VersionedView| {
-            versioned.view.freshness == Freshness::Current
+            versioned.view.freshness == Freshness::Current || self.store.lacks_records()
         };
         // A copy of the machine would answer for it, and is never announced.
         if self.announced.subscribe().wait_for(Option::is_some).await.is_err() {

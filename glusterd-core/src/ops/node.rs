@@ -99,8 +99,12 @@ impl LocalNode {
         let held = self.store.readiness().borrow().why_held();
         if let Some(why) = held {
             let is_concerned = first.next().is_some()
+                || self.store.lacks_records()
                 || self.store.followed().borrow().view.has_own_bricks(volumes);
-            return is_concerned.then(|| (self.me(), why)).into_iter().collect();
+            return is_concerned
+                .then(|| (self.me(), format!("{HELD} {why}")))
+                .into_iter()
+                .collect();
         }
         for request in first {
             if let Some(why) = Box::pin(self.respond_within(request, until)).await.failure() {

@@ -9,10 +9,11 @@ use super::keys::{
 };
 use super::live::{PoolMembership, Store};
 use super::present::Present;
+use super::readiness::HoldCause;
 use super::records::MemberRecord;
 use super::records::{self, RecordError};
 use super::view::{Freshness, View};
-use super::view_builder::ViewBuilder;
+use super::view_builder::{VersionedView, ViewBuilder};
 use coord_api::{
     Change, Coordinator, CoordinatorExt, Entry, ErrorKind, Health, ReadOpts, Revision, Space,
     SpaceKind, Txn, Version, WatchEvent, WatchOpts,
@@ -130,12 +131,38 @@ async fn follow_pool(store: &Arc<Store>, place: PoolMembership) -> FollowEnd {
                     view.unconfirmed = present.with_old_sessions(place.pool);
                 }
                 reachable.borrow().put_into(view);
-                store.hold_if_lacking(&versioned, &records.builder);
-                store.publish(versioned);
+                publish(store, versioned, &records.builder);
             }
             Some(_) => {}
         }
     }
+}
+
+/// While a record cannot be read the node is held. What it has followed last stays, as stale, but for who is up.
+fn publish(store: &Store, versioned: VersionedView, records: &ViewBuilder) {
+    let was_held = store.lacks_records();
+    let Some((key, why)) = records.first_unreadable() else {
+        store.hold_if_lacking(&versioned, records);
+        store.publish(versioned);
+        if was_held {
+            store.set_hold(HoldCause::Unreadable, None);
+        }
+        return;
+    };
+    let why = format!(
+        "This node cannot read the record {} of the coordination service: {why}. It serves its volumes as it knows them, and follows \
+         no change. If other nodes have a newer glusterd, install that here. Otherwise stop glusterd on all nodes, and give a \
+         backup from before to 'glusterd coordinator restore FILE URL --replace'.",
+        key.name()
+    );
+    store.set_hold(HoldCause::Unreadable, Some(why.into()));
+    store.change_view(|last| {
+        let view = Arc::make_mut(&mut last.view);
+        view.freshness = Freshness::Stale;
+        view.alive.clone_from(&versioned.view.alive);
+        view.unconfirmed.clone_from(&versioned.view.unconfirmed);
+        true
+    });
 }
 
 /// What the node's own record says.
@@ -279,7 +306,7 @@ impl FollowedRecords {
 }
 
 fn unreadable(entry: &Entry, error: RecordError) {
-    tracing::error!(key = entry.key.name(), %error, "a record cannot be read; keeping what was known");
+    tracing::error!(key = entry.key.name(), %error, "a record cannot be read");
 }
 
 #[cfg(test)]

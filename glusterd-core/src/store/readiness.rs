@@ -42,6 +42,8 @@ impl Readiness {
 pub enum HoldCause {
     /// The coordination service has an earlier state than this node has acted on.
     SetBack,
+    /// This node cannot read a record of a volume, a snapshot, a peer or the pool's options.
+    Unreadable,
     /// This member changes the pool by another coordination service.
     OtherService(NodeId),
     /// Members change the pool in another built-in store, or in another copy of the service.

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::borrow::Cow;
 
 /// Version written into records of this daemon. A field that may not get lost when an older daemon changes the record
-/// needs a higher one: older daemons then leave the record alone.
+/// needs a higher one: older daemons then follow no change until they are upgraded (decision 0147).
 const FORMAT: u32 = 1;
 /// Of a volume whose bricks the daemon mounts: an older one would lose what.
 const FORMAT_WITH_MOUNTS: u32 = 2;

@@ -52,6 +52,11 @@ impl Store {
         causes.compared == Readiness::Ready && causes.holds.keys().all(|held| *held == cause)
     }
 
+    /// Whether the service has records of the pool that this node cannot read.
+    pub fn lacks_records(&self) -> bool {
+        self.holds().contains(&HoldCause::Unreadable)
+    }
+
     /// Whether this node has found the service set back since it started.
     pub fn is_set_back(&self) -> bool {
         self.holds().contains(&HoldCause::SetBack)

@@ -1,7 +1,7 @@
 //! Folds the coordinator's entries into the cluster view.
 //!
-//! Pure. A record that cannot be read keeps its predecessor and is reported: one bad record must
-//! not take the rest of the cluster view away.
+//! Pure. A record that cannot be read keeps its predecessor, if there is one, and is reported. Nobody may act on such a view: the record
+//! would count as old or as deleted.
 
 use super::generation::{Generation, LastChange, NodeChange};
 use super::keys::{Pool, RecordKind};
@@ -30,6 +30,8 @@ pub struct ViewBuilder {
     changed: u64,
     /// That of each node's last change.
     changed_by: HashMap<Uuid, u64>,
+    /// Of volumes, snapshots, peers and the pool's options, with the reasons.
+    unreadable: BTreeMap<Key, String>,
 }
 
 /// A view and the versions it was read at: what a guarded change is built from.
@@ -58,6 +60,7 @@ impl ViewBuilder {
             generation: Generation::default(),
             changed: 0,
             changed_by: HashMap::new(),
+            unreadable: BTreeMap::new(),
         }
     }
 
@@ -70,6 +73,11 @@ impl ViewBuilder {
         self.changed_by.get(&node).copied().unwrap_or(0)
     }
 
+    /// The first record that the view needs and lacks, and why it cannot be read.
+    pub fn first_unreadable(&self) -> Option<(&Key, &String)> {
+        self.unreadable.first_key_value()
+    }
+
     /// Starts again from nothing, as at a snapshot.
     pub fn clear(&mut self) {
         *self = ViewBuilder::new(self.pool, self.view.me);
@@ -79,6 +87,16 @@ impl ViewBuilder {
     /// The record is unreadable; the view is as before. So is the key's version in it: this node cannot change what it
     /// does not know.
     pub fn put(&mut self, entry: &Entry) -> Result<(), RecordError> {
+        use RecordKind::{Global, Peer, Snapshot, Volume};
+        self.unreadable.remove(&entry.key);
+        self.read_in(entry).inspect_err(|error| {
+            if matches!(self.pool.holds(&entry.key), Volume | Snapshot | Peer | Global) {
+                self.unreadable.insert(entry.key.clone(), error.to_string());
+            }
+        })
+    }
+
+    fn read_in(&mut self, entry: &Entry) -> Result<(), RecordError> {
         match self.pool.holds(&entry.key) {
             RecordKind::Volume => {
                 let (volume, swept) = records::decode_volume(&entry.value)?;
@@ -160,6 +178,7 @@ impl ViewBuilder {
 
     pub fn delete(&mut self, key: &Key) {
         Arc::make_mut(&mut self.versions).remove(key);
+        self.unreadable.remove(key);
         let name = self.names.remove(key);
         match (self.pool.holds(key), name) {
             (RecordKind::Volume, Some(name)) => {

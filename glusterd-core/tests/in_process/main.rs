@@ -18,5 +18,6 @@ mod snapshots;
 mod strangers;
 mod together;
 mod unknown;
+mod unreadable;
 mod web;
 mod world;
