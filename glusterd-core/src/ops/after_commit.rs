@@ -1,7 +1,7 @@
 //! What follows a commit: the nodes bring themselves in line, and a change that they cannot carry out is taken back.
 
 use super::command::{Commit, NodeRequests};
-use super::committed::{CommittedChange, NodeFailed};
+use super::committed::{CommittedChange, HELD, NodeFailed};
 use super::concerned::Concerned;
 use super::engine::Engine;
 use super::new_bricks::{DownBricks, JoiningBricks};
@@ -21,6 +21,20 @@ use tokio::time::Instant;
 
 /// At taking back a change that a node could not carry out.
 const TAKE_BACK_ATTEMPTS: usize = 4;
+
+/// Of a change that stays. Most failures of nodes pass, since these try again; one that is held does not.
+fn outcome(view: &View, commit: Commit, mut failed: Vec<NodeFailed>) -> Result<String, Refusal> {
+    let fatal = |(_, text): &&NodeFailed| commit.fatal.is_some_and(|part| text.contains(part));
+    if let Some((_, text)) = failed.iter().find(fatal) {
+        return Err(Refusal::staged(text.clone()));
+    }
+    failed.retain(|(_, text)| text.starts_with(HELD));
+    if failed.is_empty() {
+        return Ok(commit.note.unwrap_or_default());
+    }
+    let text = unconverged_text(view, &failed);
+    Err(Refusal::staged(format!("{text}\nThe change was made, and counts on the other nodes.")))
+}
 
 impl Engine {
     /// Returns the command's note.
@@ -84,11 +98,7 @@ impl Engine {
                 unconverged_text(&before.view, &failed)
             )));
         }
-        let fatal = |(_, text): &&NodeFailed| commit.fatal.is_some_and(|part| text.contains(part));
-        match failed.iter().find(fatal) {
-            Some((_, text)) => Err(Refusal::staged(text.clone())),
-            None => Ok(commit.note.unwrap_or_default()),
-        }
+        outcome(&before.view, commit, failed)
     }
 
     /// Commits the plan's way back. The error says why the change stays, or may stay.

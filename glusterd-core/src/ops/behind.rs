@@ -9,12 +9,15 @@ use crate::model::{NodeId, Refusal};
 use crate::store::View;
 use futures_util::future::join_all;
 use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// A daemon that does not reach the coordination service waits five seconds for it before it says who it is.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// A daemon that has started, or has seen the service come back, has a session sooner.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(4);
+/// A daemon that has started follows the pool, or is held, within this time.
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(12);
+const PAUSE: Duration = Duration::from_millis(200);
 
 impl PoolNodes {
     /// # Errors
@@ -62,11 +65,22 @@ impl PoolNodes {
         until: Instant,
     ) -> (Vec<NodeId>, Vec<NodeId>) {
         let requests: Vec<_> = nodes.iter().map(|node| (*node, NodeRequest::GetMachine)).collect();
-        let responses = self.send(&requests, until.min(Instant::now() + ANSWER_TIMEOUT)).await;
+        let is_comparing =
+            |it: &NodeResponse| matches!(it, NodeResponse::Machine(facts) if facts.is_comparing);
+        let begun = Instant::now();
+        let responses = loop {
+            let responses = self.send(&requests, until.min(Instant::now() + ANSWER_TIMEOUT)).await;
+            if begun.elapsed() >= COMPARE_TIMEOUT || !responses.iter().any(is_comparing) {
+                break responses;
+            }
+            sleep(PAUSE).await;
+        };
         let (mut held, mut silent) = (Vec::new(), Vec::new());
         for (node, response) in nodes.iter().zip(responses) {
             match response {
-                NodeResponse::Machine(facts) if facts.is_held => held.push(*node),
+                NodeResponse::Machine(facts) if facts.is_held || facts.is_comparing => {
+                    held.push(*node)
+                }
                 NodeResponse::Silent(_) if *node != self.local.me() => silent.push(*node),
                 _ => {}
             }

@@ -21,3 +21,6 @@ pub(super) struct CommittedChange<'a> {
 
 /// A node that could not bring itself in line.
 pub type NodeFailed = (NodeId, String);
+
+/// How the failure of a node begins that is held.
+pub(super) const HELD: &str = "That node does not follow the pool's configuration now.";

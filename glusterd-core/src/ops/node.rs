@@ -1,6 +1,7 @@
 //! This node as commands see it: its bricks' directories, its processes, and how far it has converged.
 
-use super::committed::NodeFailed;
+use super::clients::Clients;
+use super::committed::{HELD, NodeFailed};
 use super::converge::Converger;
 use super::departures::Departures;
 use super::marks::{Marks, refuse_taken};

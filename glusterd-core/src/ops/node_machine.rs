@@ -1,10 +1,11 @@
 //! What this node tells another member, for an administrator's command or the pool's upkeep: its clock, its disk, how far it has read.
 
+use super::machine::MachineFacts;
 use super::node::LocalNode;
 use super::request::NodeRequest;
-use super::response::MachineFacts;
 use crate::host::Contact;
 use crate::model::{NodeId, daemon_port};
+use crate::store::Readiness;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -32,7 +33,9 @@ impl LocalNode {
     pub(super) async fn machine_facts(&self) -> MachineFacts {
         let usage = timeout(DISK_TIMEOUT, self.host.brick_usage(&self.host.dirs().work, 0));
         let (usage, pool_with_session) = tokio::join!(usage, self.pool_with_session());
+        let is_comparing = *self.store.readiness().borrow() == Readiness::Comparing;
         MachineFacts {
+            is_comparing,
             free_bytes: usage.ok().and_then(Result::ok).map(|usage| usage.free_bytes),
             time_s: self.host.unix_time_s(),
             revision: self.store.view().revision,

@@ -2,23 +2,9 @@
 
 use super::node::LocalNode;
 use super::request::{GetBrickRoot, SetRootAttributes};
-use super::response::{NodeResponse, ResponseBody};
 use crate::host::{BrickRoot, reason};
 use crate::model::Refusal;
 use uuid::Uuid;
-
-impl ResponseBody for BrickRoot {
-    fn into_response(self) -> NodeResponse {
-        NodeResponse::Root(self)
-    }
-
-    fn from_response(response: NodeResponse) -> Option<BrickRoot> {
-        match response {
-            NodeResponse::Root(root) => Some(root),
-            _ => None,
-        }
-    }
-}
 
 impl LocalNode {
     /// # Errors

@@ -6,10 +6,11 @@
 //! (`NodeError::is_of_older_build`).
 
 use super::ganesha::GaneshaStep;
+use super::machine::MachineFacts;
 use super::quota::{QuotaStep, QuotaUsage};
 use super::response::{
-    BrickSpace, CheckedBricks, HostFacts, MachineFacts, NodeStatus, PeerCandidate, PlannedBrick,
-    RebalanceState, ResponseBody,
+    BrickSpace, CheckedBricks, HostFacts, NodeStatus, PeerCandidate, PlannedBrick, RebalanceState,
+    ResponseBody,
 };
 use super::roots::NodeRoots;
 use super::session_settings::SettingCheck;

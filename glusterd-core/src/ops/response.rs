@@ -1,11 +1,12 @@
 //! What nodes respond with. As of requests, names of variants and fields stay: other builds read them.
 
+use super::machine::MachineFacts;
 use super::quota::QuotaUsage;
 use super::request::SharedFile;
 use super::roots::NodeRoots;
 use super::session_settings::SettingCheck;
 use crate::health::{BrickTrend, MountsByBrick};
-use crate::host::{BrickPlace, EntryPage, FragmentVersions, FsDetail, PlannedSnapshot};
+use crate::host::{BrickPlace, BrickRoot, EntryPage, FragmentVersions, FsDetail, PlannedSnapshot};
 use crate::model::{Brick, BrickMount, Counts, DefragStatus, errno};
 use crate::options::NodeFacts;
 use crate::rpc::Dict;
@@ -42,7 +43,7 @@ pub enum NodeResponse {
     Machines(BTreeSet<String>),
     Volumes(Vec<VolumeBricks>),
     Entries(EntryPage),
-    Root(crate::host::BrickRoot),
+    Root(BrickRoot),
     /// The node says no, in stock's words.
     Refused {
         text: String,
@@ -160,7 +161,8 @@ bodies!(
     Mounts(MountsByBrick),
     Machines(BTreeSet<String>),
     Volumes(Vec<VolumeBricks>),
-    Entries(EntryPage)
+    Entries(EntryPage),
+    Root(BrickRoot)
 );
 
 impl ResponseBody for () {
@@ -223,26 +225,6 @@ impl ResponseBody for CheckedBricks {
             _ => None,
         }
     }
-}
-
-/// How a node is, for an administrator's command on another one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct MachineFacts {
-    /// Seconds since 1970.
-    pub time_s: u64,
-    /// On the disk under the working directory; `None` if that does not answer.
-    pub free_bytes: Option<u64>,
-    /// Of the coordination service, the last that the node has read.
-    pub revision: u64,
-    /// The pool and the built-in store in which the node could make changes now.
-    pub store: Option<(Uuid, Uuid)>,
-    /// The pool that the node could change now in a service that is not built in.
-    pub pool_with_session: Option<Uuid>,
-    /// The id of its coordination service, whether that works or not.
-    pub cluster: Option<Uuid>,
-    /// It goes by another state of the pool, or of a volume, than the coordination service has.
-    pub is_held: bool,
 }
 
 /// A rebalance or brick removal as one node sees it.

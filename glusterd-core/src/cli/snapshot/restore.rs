@@ -92,6 +92,10 @@ impl Operation for RestoreSnapshot {
         Access::Change(self.name.clone())
     }
 
+    fn moves_files(&self) -> bool {
+        true
+    }
+
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let snapshot = find(cx.view, &self.name, "")?;
         let name = snapshot.parent();
