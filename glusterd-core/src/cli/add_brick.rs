@@ -10,7 +10,9 @@ use super::former_bricks::{
     refuse_partly_empty_addition, refuse_reordered_fragments,
 };
 use super::graphs::VolumeGraphs;
-use super::missing_mounts::{await_stranded_mounts, refuse_mounts_without_server};
+use super::missing_mounts::{
+    await_stranded_mounts, refuse_cut_off_mounts, refuse_mounts_without_server,
+};
 use super::motion::{blame_new, by_node, expect_new, mark_new};
 use super::root_attributes::copy_root_attributes;
 use crate::model::{Brick, BrickSpec, Kind, Layout, Refusal, Status, Volume};
@@ -266,6 +268,7 @@ impl Operation for AddBrick {
         let wanted = self.wanted(volume, &layout, &hosts);
         let found = wanted.check_hosts(cx).await?;
         await_stranded_mounts(cx, volume).await;
+        refuse_cut_off_mounts(cx, volume, self.force).await?;
         if raises && !self.force {
             self.check_up(cx, volume).await?;
         }

@@ -17,6 +17,8 @@ use tokio::time::Instant;
 const CONNECT_TIME: Duration = Duration::from_secs(15);
 /// A mount notices within this time that its server's address has moved to another machine, and connects anew.
 const RECONNECT_TIME: Duration = Duration::from_secs(30);
+/// Mounts, bricks and daemons give up a connection within this time on which nothing arrives any more.
+const SILENCE_TIME: Duration = Duration::from_secs(45);
 /// A mount tries every three seconds to reach a brick.
 const NEW_BRICK_TIME: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(500);
@@ -73,14 +75,14 @@ pub async fn refuse_missing_mounts(
     }
 }
 
-/// Waits up to 30 seconds for mounts whose server of volfiles has given up the address that they use. They hear of no change of bricks until
-/// their next keepalive has told them so.
+/// Waits up to 45 seconds for mounts whose connection to their server of volfiles is silent, or goes to an address that it has given up.
+/// They hear of no change of bricks until their keepalives have told them so.
 pub async fn await_stranded_mounts(cx: &PlanContext<'_>, volume: &Volume) {
     if !volume.is_started() {
         return;
     }
     let (mut nodes, begun) = (cx.alive(), Instant::now());
-    while begun.elapsed() < RECONNECT_TIME {
+    while begun.elapsed() < SILENCE_TIME {
         let found = cx.ask_all(nodes, FindStranded { volume: volume.name.to_string() }).await;
         let has_some = |(node, at): (NodeId, Result<BTreeSet<String>, _>)| {
             at.is_ok_and(|at| !at.is_empty()).then_some(node)
@@ -91,7 +93,7 @@ pub async fn await_stranded_mounts(cx: &PlanContext<'_>, volume: &Volume) {
         }
         tokio::time::sleep(PAUSE).await;
     }
-    tracing::warn!(volume = %volume.name, ?nodes, "mounts at an address that these nodes have given up may not hear of the change");
+    tracing::warn!(volume = %volume.name, ?nodes, "mounts that these nodes do not reach may not hear of the change");
 }
 
 /// Waits up to 10 seconds until the mounts of the bricks at `positions` are at the running bricks of their sets too. A mount that has yet
@@ -115,6 +117,34 @@ pub async fn await_mounts_at_sets(cx: &PlanContext<'_>, volume: &Volume, positio
         tokio::time::sleep(PAUSE).await;
     }
     tracing::warn!(volume = %volume.name, "some mounts do not reach all bricks that stay, and may lose their quorum");
+}
+
+/// Waits for mounts that no daemon serves: ten seconds, and without `force` until the command is 45 seconds old. Those of a member that is
+/// away do not come back in that time.
+///
+/// # Errors
+/// All members are there, some mounts have a connection to none of them, and `force` is not given.
+pub async fn refuse_cut_off_mounts(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    force: bool,
+) -> Result<(), Refusal> {
+    if !volume.is_started() || names_of_away(cx).next().is_some() {
+        return Ok(());
+    }
+    let left = if force { Duration::ZERO } else { SILENCE_TIME.saturating_sub(cx.begun.elapsed()) };
+    let found = lasting(cx, volume, left.max(NEW_BRICK_TIME), surely_unserved).await;
+    let Some(machines) = found else { return Ok(()) };
+    if force {
+        tracing::warn!(volume = %volume.name, machines, "mounts may not hear of the change of bricks");
+        return Ok(());
+    }
+    Err(Refusal::staged(format!(
+        "Mounts of {} on {machines} seem to have no connection to a glusterd, and would not hear of this change: they would miss \
+         files, fail, or leave a new copy without what they write. Let them reach their server of volfiles at its port again, or \
+         mount anew. 'force' goes on without them.",
+        volume.name
+    )))
 }
 
 /// Sites give `force` for other reasons all the time, so it skips this check only if no absent member's machine answers.
@@ -173,9 +203,22 @@ pub async fn refuse_mounts_of_old_brick(
 
 /// Some addresses, if for 15 seconds more machines have mounts at a brick than get the volume's volfile from the daemons that are here.
 async fn without_server(cx: &PlanContext<'_>, volume: &Volume) -> Option<String> {
+    lasting(cx, volume, CONNECT_TIME, unserved).await
+}
+
+/// The addresses that `find` names last, if it names some for all of `time`. It gets the mounts at the bricks, and whom the daemons serve.
+async fn lasting(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    time: Duration,
+    find: for<'a> fn(&'a BTreeMap<NodeId, MountsByBrick>, &BTreeSet<String>) -> Vec<&'a str>,
+) -> Option<String> {
     let (mut nodes, begun) = (holders(cx.view, volume), Instant::now());
     loop {
         let mounts = mounts_at_bricks(cx, volume, &mut nodes).await;
+        if mounts.values().flat_map(BTreeMap::values).all(BTreeSet::is_empty) {
+            return None;
+        }
         let served = cx.ask_all(cx.alive(), FindServed { volume: volume.name.to_string() }).await;
         // A daemon of a former build may serve any of them. One that does not answer tells its mounts nothing either.
         if served.iter().any(|(_, it)| it.as_ref().is_err_and(NodeError::is_of_older_build)) {
@@ -185,11 +228,11 @@ async fn without_server(cx: &PlanContext<'_>, volume: &Volume) -> Option<String>
         if volume.restricts_clients() {
             drop_strangers(&mut served, &mounts);
         }
-        let machines = unserved(&mounts, &served);
+        let machines = find(&mounts, &served);
         if machines.is_empty() {
             return None;
         }
-        if begun.elapsed() >= CONNECT_TIME {
+        if begun.elapsed() >= time {
             return Some(machines.join(", "));
         }
         tokio::time::sleep(PAUSE).await;
@@ -238,6 +281,23 @@ fn unserved<'a>(
     let most = mounts.values().flat_map(BTreeMap::values).max_by_key(|machines| machines.len());
     let most = most.filter(|machines| machines.len() > served.len()).into_iter().flatten();
     most.filter(|at| !served.contains(*at)).take(NAMED_MAX).map(String::as_str).collect()
+}
+
+/// As [`unserved`], where a wrong answer would refuse commands in a sound pool. It names none if a daemon sees an address that no brick
+/// does, as that of a proxy, and leaves out those that some bricks do not see, as that of a container on a brick's node.
+fn surely_unserved<'a>(
+    mounts: &'a BTreeMap<NodeId, MountsByBrick>,
+    served: &BTreeSet<String>,
+) -> Vec<&'a str> {
+    let bricks = || mounts.values().flat_map(BTreeMap::values).filter(|it| !it.is_empty());
+    let is_comparable =
+        |at: &String| NodeId::parse(at).is_some() || bricks().any(|it| it.contains(at));
+    let at_all =
+        bricks().next().into_iter().flatten().filter(|at| bricks().all(|it| it.contains(*at)));
+    if !served.iter().all(is_comparable) || at_all.clone().count() <= served.len() {
+        return Vec::new();
+    }
+    at_all.filter(|at| !served.contains(*at)).take(NAMED_MAX).map(String::as_str).collect()
 }
 
 /// Machines are counted, not compared: one may reach each brick from another address. Of a set that does not answer nothing is known.
@@ -289,6 +349,20 @@ mod tests {
         check(["a", "ab"], "a", &["b"]);
         check(["ab", "cd"], "ef", &[]);
         check(["", ""], "", &[]);
+    }
+
+    #[test]
+    fn in_a_whole_pool_only_addresses_count_that_bricks_and_daemons_see_alike() {
+        let check = |at_bricks: [&str; 2], served: &str, want: &[&str]| {
+            let set = |letters: &str| letters.chars().map(String::from).collect();
+            let bricks = ["/0", "/1"].map(String::from).into_iter().zip(at_bricks.map(set));
+            assert_eq!(surely_unserved(&[(ME, bricks.collect())].into(), &set(served)), want);
+        };
+        check(["ab", "ab"], "a", &["b"]);
+        check(["", "a"], "", &["a"]);
+        check(["ab", "ab"], "ab", &[]);
+        check(["abc", "abc"], "p", &[]);
+        check(["ac", "a"], "a", &[]);
     }
 
     #[test]

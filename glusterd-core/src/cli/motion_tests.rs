@@ -178,7 +178,11 @@ fn a_brick_is_found_by_its_nodes_address() {
     assert_eq!(after.bricks.len(), 3);
     let locate = |host: &str| (node(1), LocateHosts { hosts: vec![host.into()] }.into());
     let stranded = |at| (node(at), crate::ops::FindStranded { volume: "v".into() }.into());
-    assert_eq!(nodes.asked(), [locate("10.0.0.2"), locate("h2"), stranded(1), stranded(2)]);
+    let mounts = |at| (node(at), crate::ops::FindMounts { volume: "v".into() }.into());
+    assert_eq!(
+        nodes.asked(),
+        [locate("10.0.0.2"), locate("h2"), stranded(1), stranded(2), mounts(1), mounts(2)]
+    );
     let elsewhere = ScriptedNodes::new(|node, request| match respond(node, request) {
         NodeResponse::Located(mut hosts) if hosts[0].name == "h2" => {
             hosts[0].addresses = vec!["10.0.0.3".into()];

@@ -5,9 +5,12 @@
 use super::common::{
     self, CommandArgs, PRE_VALIDATION, PoolStatus, STAGING, blamed, handler_volume,
 };
+use super::folder_attributes::refuse_lost_attributes;
 use super::hosts::find_bricks;
 use super::last_copy::{refuse_last_copies, refuse_quorum_of_fewer, status_of_sets};
-use super::missing_mounts::{await_mounts_at_sets, await_stranded_mounts, refuse_missing_mounts};
+use super::missing_mounts::{
+    await_mounts_at_sets, await_stranded_mounts, refuse_cut_off_mounts, refuse_missing_mounts,
+};
 use super::motion::{new_task, refuse_former_task, refuse_unfit_clients};
 use super::remove_layout::{Leaving, layout_after, leaving};
 use super::replication::{refuse_renumbered_locks, refuse_while_replicating};
@@ -268,11 +271,14 @@ impl Operation for RemoveBrick {
             RemovalAction::Commit => {
                 refuse_while_replicating(volume)?;
                 self.check_commit(cx.view, volume, &leaving)?;
+                refuse_lost_attributes(cx, volume, &leaving.positions).await?;
+                refuse_cut_off_mounts(cx, volume, false).await?;
                 refuse_lost_votes(cx, volume, &leaving.positions).await?;
                 self.remove(volume, &leaving)
             }
             RemovalAction::Force => {
                 refuse_renumbered_locks(volume, &leaving.positions)?;
+                refuse_cut_off_mounts(cx, volume, true).await?;
                 await_mounts_at_sets(cx, volume, &leaving.positions).await;
                 let status = status_of_sets(cx, volume, &leaving.positions).await?;
                 refuse_last_copies(cx, volume, &status, &leaving.positions).await?;

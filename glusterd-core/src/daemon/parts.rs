@@ -26,10 +26,11 @@ use crate::ops::{
 use crate::rpc::callback::{CallbackProc, StatedumpReq};
 use crate::rpc::{Dict, Xdr};
 use crate::serve::join::Join;
+use crate::serve::ping::silent_connections;
 use crate::serve::specs::MirrorSpecs;
 use crate::serve::{Connection, Connections, Origin, Program};
 use crate::store::{Pool, Readiness, Store, View};
-use crate::supervise::ports::Ports;
+use crate::supervise::ports::{ConnectionId, Ports};
 use crate::supervise::{ProcessClient, Supervisor};
 use crate::tasks::{DumpSchedule, TaskTracker, follow_release, remove_unowned};
 use coord_api::Coordinator;
@@ -341,6 +342,7 @@ fn announce(connections: &Connections, readers: Readers) {
 #[derive(Debug)]
 struct Connected(Arc<Connections>);
 
+#[async_trait::async_trait]
 impl Clients for Connected {
     fn older_than(&self, volume: &str, op_version: u32) -> Option<(String, u32)> {
         self.0.list().into_iter().find_map(|connection| {
@@ -354,9 +356,15 @@ impl Clients for Connected {
     fn volfiles(&self) -> Vec<ConnectedClient> {
         let served = |it: Connection| {
             let (id, from, called) = (it.facts().volname?, it.peer().ip(), it.called());
-            Some(ConnectedClient { id, from, called, is_root: it.origin() == Origin::Own })
+            let is_root = it.origin() == Origin::Own;
+            Some(ConnectedClient { connection: it.id(), id, from, called, is_root })
         };
         self.0.list().into_iter().filter_map(served).collect()
+    }
+
+    async fn silent(&self, among: &[ConnectionId]) -> Vec<ConnectionId> {
+        let asked = self.0.list().into_iter().filter(|it| among.contains(&it.id()));
+        silent_connections(asked.collect()).await.iter().map(Connection::id).collect()
     }
 
     fn dump_state(&self, volume: &str, at: &[IpAddr], pid: u32) {

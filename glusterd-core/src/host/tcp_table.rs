@@ -12,6 +12,8 @@ pub struct TcpSocket {
     pub remote: SocketAddr,
     pub is_established: bool,
     pub is_listening: bool,
+    /// Sent, or waiting to be sent, and not acknowledged by the other end.
+    pub unacknowledged_bytes: u32,
     pub uid: u32,
     /// 0 if no process holds it.
     pub inode: u64,
@@ -29,6 +31,8 @@ pub fn tcp_sockets() -> io::Result<Vec<TcpSocket>> {
             remote: listed_address(fields.get(2)?)?,
             is_established: *fields.get(3)? == "01",
             is_listening: *fields.get(3)? == "0A",
+            unacknowledged_bytes: u32::from_str_radix(fields.get(4)?.split_once(':')?.0, 16)
+                .ok()?,
             uid: fields.get(7)?.parse().ok()?,
             inode: fields.get(9)?.parse().ok()?,
         })

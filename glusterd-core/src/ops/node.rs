@@ -21,35 +21,10 @@ use crate::store::{Store, View};
 use crate::supervise::{CallFailed, Running, Supervisor};
 use coord_api::Revision;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
-
-/// A connected process, and the volfile that it has got.
-#[derive(Debug)]
-pub struct ConnectedClient {
-    pub id: String,
-    /// The process's address. `None` for the unix socket.
-    pub from: Option<IpAddr>,
-    /// The address of this machine to which it has connected. `None` for the unix socket.
-    pub called: Option<IpAddr>,
-    /// It is one of root's on this machine.
-    pub is_root: bool,
-}
-
-/// Facts that only the listeners know.
-pub trait Clients: std::fmt::Debug + Send + Sync + 'static {
-    /// A connected client of the volume below the op-version, as `HOST:ID` and its version.
-    fn older_than(&self, volume: &str, op_version: u32) -> Option<(String, u32)>;
-
-    /// One for each connected process that has got a volfile.
-    fn volfiles(&self) -> Vec<ConnectedClient>;
-
-    /// Asks the clients at these addresses for a state dump; the one with process `pid` writes it.
-    fn dump_state(&self, volume: &str, at: &[IpAddr], pid: u32);
-}
 
 #[derive(Debug)]
 pub struct LocalNode {

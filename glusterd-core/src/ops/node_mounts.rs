@@ -1,6 +1,7 @@
 //! Which machines have mounts at this node's bricks, and which get their volfiles here.
 
-use super::node::{ConnectedClient, LocalNode, no_such_volume};
+use super::clients::ConnectedClient;
+use super::node::{LocalNode, no_such_volume};
 use super::request::FindMounts;
 use crate::health::{MountsByBrick, mounting_machines, rebalancing_machines};
 use crate::model::{NodeId, Refusal, Volume};
@@ -61,7 +62,7 @@ impl LocalNode {
     }
 
     /// Addresses, and this node's uuid for clients that come by its socket or by loopback.
-    pub(super) fn find_served(&self, volume: &str) -> BTreeSet<String> {
+    pub(super) async fn find_served(&self, volume: &str) -> BTreeSet<String> {
         let view = self.store.view();
         let is_restricted = view.volume(volume).is_some_and(|it| it.restricts_clients());
         let own = self.host.own_addresses().unwrap_or_default();
@@ -71,26 +72,37 @@ impl LocalNode {
             None if is_restricted && !client.is_root => own.iter().map(IpAddr::to_string).collect(),
             None => vec![view.me.to_string()],
         };
-        self.served(volume)
-            .into_iter()
-            .filter(|it| !is_stranded(it, &own))
-            .flat_map(names)
-            .collect()
+        let (_, reached) = self.stranded_and_reached(volume).await;
+        reached.into_iter().flat_map(names).collect()
     }
 
-    /// Addresses of the volume's clients that have connected to an address which this machine has given up since.
-    pub(super) fn find_stranded(&self, volume: &str) -> BTreeSet<String> {
-        let own = self.host.own_addresses().unwrap_or_default();
-        let clients = self.served(volume).into_iter().filter(|it| is_stranded(it, &own));
-        clients.filter_map(|it| Some(it.from?.to_string())).collect()
+    /// Addresses of the volume's clients that are connected and hear nothing from this daemon.
+    pub(super) async fn find_stranded(&self, volume: &str) -> BTreeSet<String> {
+        let (stranded, _) = self.stranded_and_reached(volume).await;
+        stranded.into_iter().filter_map(|it| Some(it.from?.to_string())).collect()
+    }
+
+    /// A client is stranded if this machine has given up the address that it has connected to, or its connection is silent.
+    async fn stranded_and_reached(
+        &self,
+        volume: &str,
+    ) -> (Vec<ConnectedClient>, Vec<ConnectedClient>) {
+        let (own, clients) = (self.host.own_addresses().unwrap_or_default(), self.served(volume));
+        let silent =
+            self.clients.silent(&Vec::from_iter(clients.iter().map(|it| it.connection))).await;
+        clients
+            .into_iter()
+            .partition(|it| is_at_former_address(it, &own) || silent.contains(&it.connection))
     }
 
     fn served(&self, volume: &str) -> Vec<ConnectedClient> {
         let view = self.store.view();
         let is_client = |it: &ConnectedClient| match lookup(&view.volumes, &it.id, true) {
-            Some(VolfileTarget::Volume { volume: of, spec: Spec::Client { .. }, .. }) => {
-                of.name.as_str() == volume
-            }
+            Some(VolfileTarget::Volume {
+                volume: of,
+                spec: Spec::Client { .. } | Spec::Gfproxyd,
+                ..
+            }) => of.name.as_str() == volume,
             _ => false,
         };
         self.clients.volfiles().into_iter().filter(is_client).collect()
@@ -98,6 +110,6 @@ impl LocalNode {
 }
 
 /// `own`: this machine's addresses; none if they are not known.
-fn is_stranded(client: &ConnectedClient, own: &[IpAddr]) -> bool {
+fn is_at_former_address(client: &ConnectedClient, own: &[IpAddr]) -> bool {
     client.called.is_some_and(|at| !at.is_loopback() && !own.is_empty() && !own.contains(&at))
 }

@@ -215,7 +215,7 @@ requests! {{
     FindServed: FindServed { volume: String, } -> BTreeSet<String>;
     /// Which other volumes have bricks in one process with those of this one?
     FindNeighbours: FindNeighbours { volume: String, } -> BTreeSet<String>;
-    /// Which of them have connected to an address that has left this machine since?
+    /// Which machines count as connected to the daemon here, for that volfile, and hear nothing from it?
     FindStranded: FindStranded { volume: String, } -> BTreeSet<String>;
     /// Name the pid of the volume's rebalance process here, also if its task was stopped.
     FindRebalance: FindRebalance { volume: String, } -> Option<String>;

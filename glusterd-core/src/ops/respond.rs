@@ -79,8 +79,8 @@ impl LocalNode {
             NodeRequest::FindNeighbours(r) => {
                 response(r, Ok(self.supervisor.neighbours(&r.volume)))
             }
-            NodeRequest::FindServed(r) => response(r, Ok(self.find_served(&r.volume))),
-            NodeRequest::FindStranded(r) => response(r, Ok(self.find_stranded(&r.volume))),
+            NodeRequest::FindServed(r) => response(r, Ok(self.find_served(&r.volume).await)),
+            NodeRequest::FindStranded(r) => response(r, Ok(self.find_stranded(&r.volume).await)),
             NodeRequest::FindRebalance(r) => response(r, self.find_rebalance(&r.volume).await),
             NodeRequest::FindRebalancing(r) => response(r, self.find_rebalancing(&r.volume).await),
             NodeRequest::FindUnhealed(r) => response(r, self.find_unhealed(r).await),

@@ -23,6 +23,7 @@ pub mod keepalive;
 pub mod listener;
 pub mod operators;
 pub mod origin;
+pub mod ping;
 pub mod portmap;
 pub mod precondition;
 pub mod registry;

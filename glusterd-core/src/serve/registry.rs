@@ -159,6 +159,14 @@ impl Connection {
         }
     }
 
+    pub(super) fn has_waiting_callbacks(&self) -> bool {
+        !self.0.callbacks.lock().is_empty()
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.0.closing.is_cancelled()
+    }
+
     /// Ends the connection soon.
     pub fn close(&self) {
         self.0.closing.cancel();

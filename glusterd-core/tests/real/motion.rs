@@ -667,6 +667,25 @@ fn copies_come_and_go_when_mounts_have_followed_a_floating_address() {
     writer.end(&field.client);
 }
 
+/// The daemon's end of the connection looks as before. Stock's daemon adds the copy at once, and the mount leaves it without what it writes.
+#[test]
+fn a_copy_waits_for_a_mount_whose_connection_a_firewall_has_cut() {
+    let field = with_mounted("volume create v replica 2 node{1,2}:/srv/b/v force");
+    let writer = Writer::begin(&field.client);
+    field.close_port_from(CLIENT, 24007);
+    std::thread::scope(|scope| {
+        let add =
+            scope.spawn(|| field.must(3, "volume add-brick v replica 3 node3:/srv/b/v force"));
+        std::thread::sleep(Duration::from_secs(12));
+        assert!(!add.is_finished());
+        field.heal();
+    });
+    field.until("the mount has the new copy", Duration::from_secs(5), |field| {
+        field.client.sh("cat /mnt/m/.meta/graphs/active/volfile").out.contains("node3")
+    });
+    writer.end(&field.client);
+}
+
 /// As when a floating address has moved, and the mount has yet to notice that its connection is dead.
 #[test]
 fn a_rebalance_waits_for_a_mount_that_is_late_to_hear_of_new_bricks() {
@@ -701,7 +720,15 @@ fn no_file_moves_while_a_mount_has_lost_its_daemon_for_good() {
     field.node(1).end("TERM");
     field.start(1);
     let add = "volume add-brick v node2:/srv/b/v force";
-    field.until(add, SETTLE, |field| field.gluster(1, add).exit == 0);
+    field.until("a change is possible", SETTLE, |field| {
+        field.gluster(1, "volume set v user.a b").exit == 0
+    });
+    refused(
+        &field,
+        add.trim_end_matches(" force"),
+        "no connection to a glusterd, and would not hear",
+    );
+    field.must(1, add);
     let refused = field.gluster(1, "volume remove-brick v node1:/srv/b/v start");
     let is_told = refused.err.contains("no connection to a glusterd, nor to the brick node2");
     assert!(refused.exit != 0 && is_told, "{refused:?}");
