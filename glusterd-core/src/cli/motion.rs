@@ -8,10 +8,10 @@ use super::common::{PRE_VALIDATION, all_done, done_here, holders, shown_host};
 use super::graphs::facts;
 use super::set::question;
 use crate::health::DisconnectedMount;
-use crate::model::{DefragStatus, NodeId, Refusal, Task, TaskKind, Volume};
+use crate::model::{Brick, DefragStatus, NodeId, Refusal, Task, TaskKind, Volume};
 use crate::ops::{
-    BlameEmpty, ExpectBricks, FindRebalance, FindRebalancing, GetOptionFacts, MarkBricks,
-    MarkEmpty, NodeError, PlanContext,
+    BlameEmpty, ExpectBricks, FindRebalance, FindRebalancing, GetBrickRoot, GetOptionFacts,
+    MarkBricks, MarkEmpty, NOT_BLAMED, NodeError, PlanContext,
 };
 use crate::options::{Needs, NodeFacts};
 use crate::volgen::{Spec, Wire, graph};
@@ -64,8 +64,35 @@ pub async fn blame_new(
     let wire = Wire::first_of(after.transport);
     let client = graph(after, Spec::Client { trusted: true, wire }, &facts(cx));
     let volfile = client.map_err(|error| Refusal::staged(error.reason))?.text();
-    let blame = BlameEmpty { volume: after.name.to_string(), volfile, ids: empty, replaced };
-    done_here(cx, blame).await
+    let blame =
+        BlameEmpty { volume: after.name.to_string(), volfile, ids: empty.clone(), replaced };
+    done_here(cx, blame).await?;
+    refuse_unblamed(cx, after, &empty).await
+}
+
+/// The mount says success if any set does, and sets without the new brick always do. So the roots of the other copies are looked at.
+async fn refuse_unblamed(
+    cx: &PlanContext<'_>,
+    after: &Volume,
+    empty: &[String],
+) -> Result<(), Refusal> {
+    let check = async |set: &[Brick]| {
+        let (new, copies): (Vec<&Brick>, Vec<&Brick>) =
+            set.iter().partition(|it| empty.contains(&it.id));
+        let copies = copies.iter().filter(|it| !new.is_empty() && cx.view.alive.contains(&it.node));
+        let looks = copies
+            .map(|it| (it.node, GetBrickRoot { path: it.path.clone(), volume_id: after.id.0 }));
+        let roots = cx.ask_each(looks.collect()).await;
+        let noted: Vec<Vec<String>> =
+            roots.into_iter().filter_map(|(_, root)| root.ok()?.empty).collect();
+        let is_noted = |brick: &&Brick| noted.iter().any(|ids| ids.contains(&brick.id));
+        noted.is_empty() || new.iter().all(is_noted)
+    };
+    let sets = after.bricks.chunks(after.layout.leaf()).map(check);
+    match futures_util::future::join_all(sets).await.contains(&false) {
+        true => Err(Refusal::staged(NOT_BLAMED)),
+        false => Ok(()),
+    }
 }
 
 /// Has clients wait for these bricks when they hear of them. Meanwhile they go on with the bricks that they have.

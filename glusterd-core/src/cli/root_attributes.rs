@@ -84,6 +84,7 @@ mod tests {
         let root = |mode, blamed: &[&str]| BrickRoot {
             attributes: RootAttributes { mode, ..RootAttributes::default() },
             blamed: blamed.iter().map(ToString::to_string).collect(),
+            empty: None,
         };
         let mode = |roots: &[(&str, BrickRoot)]| current(roots).map(|it| it.mode);
         assert_eq!(mode(&[("a", root(1, &[])), ("b", root(2, &["a"]))]), Some(2));

@@ -32,14 +32,21 @@ pub struct BrickRoot {
     pub attributes: RootAttributes,
     /// The ids of the copies that have missed a change of it.
     pub blamed: Vec<String>,
+    /// Those of them that lack its attributes and its entries, as a new copy does. `None` from a former build.
+    #[serde(default)]
+    pub empty: Option<Vec<String>>,
 }
 
 pub(super) fn read(path: &str, volume_id: Uuid) -> io::Result<BrickRoot> {
-    let attributes = attributes_of(&open_marked(path, volume_id)?)?;
-    Ok(BrickRoot {
-        attributes,
-        blamed: super::heal_index::blamed_by_file(path, &mut vec![0; VALUE_BYTES_MAX])?,
-    })
+    let folder = open_marked(path, volume_id)?;
+    let blamed = super::heal_index::blamed_by_file(path, &mut vec![0; VALUE_BYTES_MAX])?;
+    // Three counters of four bytes: data, metadata, entries.
+    let is_empty = |id: &&String| {
+        let counters = value(&folder, &format!("trusted.afr.{id}")).unwrap_or_default();
+        [4..8, 8..12].into_iter().all(|at| counters.get(at).is_some_and(|it| it != [0; 4]))
+    };
+    let empty = Some(blamed.iter().filter(is_empty).cloned().collect());
+    Ok(BrickRoot { attributes: attributes_of(&folder)?, blamed, empty })
 }
 
 /// Returns the former ones. After an error the folder has these again, as far as it takes them.

@@ -297,6 +297,9 @@ async fn blame(
     outcome
 }
 
+pub const NOT_BLAMED: &str = "The other copies cannot be told that the new brick lacks their files. A copy of each set has to run, and \
+                          this node has to be able to mount the volume.";
+
 async fn set_all(
     host: &Arc<dyn Host>,
     mount: &str,
@@ -309,8 +312,10 @@ async fn set_all(
         // `run` waits for a process that it has killed, and this one ends only when the mount is torn away.
         match tokio::time::timeout(BLAME_BOUND, host.run(&set, 2 * BLAME_BOUND)).await {
             Ok(Ok(exit)) if exit.is_success() => {}
-            // The dirty mark alone is enough for a lookup to heal.
-            Ok(Ok(exit)) => tracing::error!(name, ?exit, "copies do not blame the new brick"),
+            Ok(Ok(exit)) => {
+                tracing::error!(name, ?exit, "copies do not blame the new brick");
+                return Err(NOT_BLAMED.to_owned());
+            }
             Ok(Err(error)) => {
                 let why = crate::host::reason(&error);
                 return Err(format!("Marking the new bricks needs /usr/bin/setfattr: {why}"));

@@ -686,6 +686,22 @@ fn a_copy_waits_for_a_mount_whose_connection_a_firewall_has_cut() {
     writer.end(&field.client);
 }
 
+/// Mounts would be shown an empty set by the new copy, and could write to it. The call that marks it succeeds while any set runs.
+#[test]
+fn no_copy_joins_that_the_others_cannot_be_told_of() {
+    let field = with_mounted("volume create v node{1,2}:/srv/b/v force");
+    must(&field.client, "for n in $(seq 20); do echo x > /mnt/m/f$n; done && umount /mnt/m");
+    let add = "volume add-brick v replica 2 node3:/srv/b/{v,w} force";
+    for node in [2, 1] {
+        must(field.node(node), "pkill -KILL -x glusterfsd");
+        refused(&field, add, "cannot be told that the new brick lacks their files");
+    }
+    field.must(1, "volume start v force");
+    field.must(1, add);
+    let count = |field: &Field| field.node(3).sh("cat /srv/b/[vw]/f* | wc -l").out;
+    field.until("the files are healed", SETTLE, |field| count(field) == "20\n");
+}
+
 /// As when a floating address has moved, and the mount has yet to notice that its connection is dead.
 #[test]
 fn a_rebalance_waits_for_a_mount_that_is_late_to_hear_of_new_bricks() {
