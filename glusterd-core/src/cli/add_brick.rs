@@ -309,7 +309,7 @@ impl Operation for AddBrick {
             blame_new(cx, &after, empty, false).await?;
         }
         if !raises {
-            copy_root_attributes(cx, volume, &placed).await?;
+            copy_root_attributes(cx, volume, &placed, self.force).await?;
         }
         // The mount of `blame_new` must not wait for the new bricks, so this comes after it.
         if lacks_quorum {

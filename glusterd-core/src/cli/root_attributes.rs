@@ -17,14 +17,20 @@ const ASKED_SETS_MAX: usize = 8;
 /// Where nodes of a former build cannot take part, the roots stay as they are, and the log says so.
 ///
 /// # Errors
-/// A new root does not take them.
+/// No old brick tells them, or a new root does not take them.
 pub async fn copy_root_attributes(
     cx: &PlanContext<'_>,
     volume: &Volume,
     placed: &[PlacedBrick],
+    force: bool,
 ) -> Result<(), Refusal> {
     let warn = || tracing::warn!(volume = %volume.name, "new bricks may lack the owner, mode and access lists of the volume's root");
-    let Some(attributes) = of_oldest_set(cx, volume).await else {
+    let found = match of_oldest_set(cx, volume).await {
+        // A node that is lost with a volume's only brick can be detached only after another brick has come.
+        Err(_) if force && !volume.is_started() => None,
+        found => found?,
+    };
+    let Some(attributes) = found else {
         warn();
         return Ok(());
     };
@@ -47,7 +53,11 @@ pub async fn copy_root_attributes(
 }
 
 /// Of the oldest set that answers: those that stock's daemon has added lack some of it.
-async fn of_oldest_set(cx: &PlanContext<'_>, volume: &Volume) -> Option<RootAttributes> {
+/// `None`: those that could tell run a former build.
+async fn of_oldest_set(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+) -> Result<Option<RootAttributes>, Refusal> {
     let is_up = |brick: &&Brick| cx.view.alive.contains(&brick.node);
     let sets = volume
         .bricks
@@ -57,13 +67,25 @@ async fn of_oldest_set(cx: &PlanContext<'_>, volume: &Volume) -> Option<RootAttr
     let look = |brick: &&Brick| {
         (brick.node, GetBrickRoot { path: brick.path.clone(), volume_id: volume.id.0 })
     };
-    let mut answers = cx.ask_each(sets.iter().flatten().map(look).collect()).await.into_iter();
-    sets.iter().find_map(|set| {
+    let answers = cx.ask_each(sets.iter().flatten().map(look).collect()).await;
+    let has_former_build =
+        answers.iter().any(|(_, it)| it.as_ref().is_err_and(NodeError::is_of_older_build));
+    let mut answers = answers.into_iter();
+    let found = sets.iter().find_map(|set| {
         let found = set.iter().zip(answers.by_ref());
         current(&Vec::from_iter(
             found.filter_map(|(brick, (_, root))| Some((brick.id.as_str(), root.ok()?))),
         ))
-    })
+    });
+    if found.is_none() && !has_former_build {
+        return Err(Refusal::staged(format!(
+            "No brick of {} can be read, so the new bricks cannot be given the owner, mode and access lists of its root, and users \
+             could be shut out of the volume. Bring back a node with a brick of it, with that brick's disk. If all of them are \
+             lost for good, stop the volume and use 'force'.",
+            volume.name
+        )));
+    }
+    Ok(found)
 }
 
 /// `roots`: of one set, with the ids of their bricks. What most of those have that no other one blames, or else most of all.

@@ -702,6 +702,18 @@ fn no_copy_joins_that_the_others_cannot_be_told_of() {
     field.until("the files are healed", SETTLE, |field| count(field) == "20\n");
 }
 
+/// With another owner or mode on the second set's root, clients set all roots to mode 000.
+#[test]
+fn no_set_is_added_while_no_brick_can_be_read() {
+    let field = with_mounted("volume create v node2:/srv/b/v force");
+    field.node(2).end("TERM");
+    field.until("node2 is missed", SETTLE, |field| field.connected(1) == 1);
+    let add = "volume add-brick v node3:/srv/b/v force";
+    refused(&field, add, "No brick of v can be read");
+    field.must(1, "volume stop v");
+    field.must(1, add);
+}
+
 /// As when a floating address has moved, and the mount has yet to notice that its connection is dead.
 #[test]
 fn a_rebalance_waits_for_a_mount_that_is_late_to_hear_of_new_bricks() {
