@@ -14,6 +14,7 @@ mod delete;
 mod detach;
 mod encryption;
 mod exports;
+mod folder_attributes;
 mod former_bricks;
 mod ganesha;
 mod get;

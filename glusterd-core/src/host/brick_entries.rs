@@ -17,9 +17,14 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 use uuid::Uuid;
 
-/// A page travels through the coordination service, so it ends after so many entries or bytes of their paths.
+/// A page travels through the coordination service, so it ends after so many entries or bytes of their names.
 const PAGE_ENTRIES_MAX: usize = 4000;
 const PAGE_BYTES_MAX: usize = 128 << 10;
+/// Linux lists no more names of attributes.
+const NAMES_BYTES_MAX: usize = 64 << 10;
+/// How the names of the attributes begin that hold a folder's limits of quota. They end with the number of times that quota was enabled.
+pub const QUOTA_LIMIT: &str = "trusted.glusterfs.quota.limit-";
+const LISTED_ATTRIBUTES: [&str; 3] = ["user.", "security.NTACL", QUOTA_LIMIT];
 const LINK_FILE_MODE: u32 = 0o1000;
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 
@@ -30,6 +35,9 @@ pub struct BrickEntry {
     pub path: String,
     /// The gfid of a folder; nil if it has none yet. `None` for anything else.
     pub folder: Option<Uuid>,
+    /// The names of a folder's attributes of users, of Samba and of quota, encoded as the path is.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub attributes: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +67,9 @@ pub(super) fn entries_after(brick: &str, after: &str) -> io::Result<EntryPage> {
         if entry.as_ref().is_some_and(|it| it.folder.is_some()) {
             add_children(&mut waiting, root, &path, &after)?;
         }
-        (seen, bytes) = (seen + 1, bytes + entry.as_ref().map_or(0, |it| it.path.len()));
+        let size =
+            |it: &BrickEntry| it.path.len() + it.attributes.iter().map(String::len).sum::<usize>();
+        (seen, bytes) = (seen + 1, bytes + entry.as_ref().map_or(0, size));
         entries.extend(entry);
         if seen == PAGE_ENTRIES_MAX || bytes >= PAGE_BYTES_MAX {
             return Ok(EntryPage { entries, last: Some(encoded(&path)) });
@@ -110,13 +120,44 @@ pub(super) fn first_conflict(brick: &str, entries: &[BrickEntry]) -> io::Result<
     Ok(None)
 }
 
+/// The first attribute that one of another set's `folders` has and the same folder of `brick` lacks, as `NAME of "/PATH"`.
+///
+/// # Errors
+/// As [`first_conflict`].
+pub(super) fn first_lacking_attribute(
+    brick: &str,
+    folders: &[BrickEntry],
+) -> io::Result<Option<String>> {
+    for folder in folders {
+        let here = entry_at(Path::new(brick), &decoded(&folder.path)?)?;
+        let Some(here) = here.filter(|it| it.folder == folder.folder) else { continue };
+        if let Some(name) = folder.attributes.iter().find(|it| !here.attributes.contains(it)) {
+            return Ok(Some(format!("{name} of \"/{}\"", folder.path)));
+        }
+    }
+    Ok(None)
+}
+
 /// `None`: there is nothing, or a link file.
 fn entry_at(root: &Path, path: &Path) -> io::Result<Option<BrickEntry>> {
     let whole = root.join(path);
     let is_link_file = |it: &Metadata| it.is_file() && it.mode() & 0o7777 == LINK_FILE_MODE;
     let Some(about) = metadata(&whole)?.filter(|it| !is_link_file(it)) else { return Ok(None) };
     let folder = about.is_dir().then(|| gfid_of(&whole)).transpose()?;
-    Ok(Some(BrickEntry { path: encoded(path), folder }))
+    let attributes = if about.is_dir() { attribute_names(&whole)? } else { Vec::new() };
+    Ok(Some(BrickEntry { path: encoded(path), folder, attributes }))
+}
+
+fn attribute_names(folder: &Path) -> io::Result<Vec<String>> {
+    let mut listed = vec![0u8; NAMES_BYTES_MAX];
+    let length = match rustix::fs::llistxattr(folder, &mut listed[..]) {
+        Err(Errno::NOENT) => 0,
+        length => length?,
+    };
+    let names = listed[..length].split(|byte| *byte == 0);
+    let names = names
+        .filter(|name| LISTED_ATTRIBUTES.iter().any(|start| name.starts_with(start.as_bytes())));
+    Ok(names.map(|name| percent_encode(name, ESCAPED).to_string()).collect())
 }
 
 fn metadata(path: &Path) -> io::Result<Option<Metadata>> {
@@ -226,7 +267,7 @@ mod tests {
     fn no_path_leads_out_of_the_brick() {
         let brick = TestBrick::new();
         for path in ["/etc", "../x", "a/%2E%2E/%2E%2E"] {
-            let entry = BrickEntry { path: path.into(), folder: None };
+            let entry = BrickEntry { path: path.into(), folder: None, attributes: vec![] };
             assert!(first_conflict(brick.root(), &[entry]).is_err(), "{path}");
             assert!(entries_after(brick.root(), path).is_err(), "{path}");
         }

@@ -19,6 +19,13 @@ pub trait BrickFiles {
     /// The path of the first of another set's files and folders that cannot be in one volume with those of this brick.
     async fn first_conflict(&self, brick: &str, of: &[BrickEntry]) -> io::Result<Option<String>>;
 
+    /// Words for the first attribute that one of another set's folders has, and the same folder of this brick lacks.
+    async fn first_lacking_attribute(
+        &self,
+        brick: &str,
+        of: &[BrickEntry],
+    ) -> io::Result<Option<String>>;
+
     /// The gfid of a file or folder of a brick of which all the bricks with these ids lack something. An error also if too many
     /// files wait to be healed to look at all of them.
     async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>>;

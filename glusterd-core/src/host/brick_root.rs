@@ -3,6 +3,7 @@
 //! Changes are made through one descriptor that has the volume's mark, so a link in the folder's place gives nobody another folder.
 
 use super::brick_dir::VOLUME_ID;
+use super::brick_entries::QUOTA_LIMIT;
 use rustix::fs::{self, Gid, Mode, OFlags, Uid, XattrFlags};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -11,7 +12,7 @@ use std::os::fd::OwnedFd;
 use uuid::Uuid;
 
 /// How the names of the extended attributes begin that decide on rights and space.
-const BINDING: [&str; 2] = ["system.posix_acl_", "trusted.glusterfs.quota.limit-"];
+const BINDING: [&str; 2] = ["system.posix_acl_", QUOTA_LIMIT];
 const OF_USERS: &str = "user.";
 /// Of users' names and values together. ext4 has one block for all attributes of a folder, and the brick needs its share.
 const USERS_BYTES_MAX: usize = 1024;

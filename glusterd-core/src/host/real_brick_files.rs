@@ -28,6 +28,15 @@ impl BrickFiles for RealHost {
         blocking(move || brick_entries::first_conflict(&brick, &entries)).await
     }
 
+    async fn first_lacking_attribute(
+        &self,
+        brick: &str,
+        of: &[BrickEntry],
+    ) -> io::Result<Option<String>> {
+        let (brick, folders) = (brick.to_owned(), of.to_vec());
+        blocking(move || brick_entries::first_lacking_attribute(&brick, &folders)).await
+    }
+
     async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>> {
         let (path, ids) = (path.to_owned(), ids.to_vec());
         blocking(move || heal_index::unhealed_file(&path, &ids)).await

@@ -233,6 +233,8 @@ requests! {{
     /// Name one of another set's files and folders that cannot be in one volume with those of this brick. A brick without the mark
     /// of `volume_id` does not say.
     FindConflict: FindConflict { path: String, volume_id: Option<Uuid>, entries: Vec<BrickEntry>, } -> Option<String>;
+    /// Name an attribute that one of another set's folders has, and the same folder of this brick lacks.
+    FindLackingAttribute: FindLackingAttribute { path: String, folders: Vec<BrickEntry>, } -> Option<String>;
     /// Name a shard of a file on this brick.
     FindShard: FindShard { path: String, } -> Option<String>;
     /// Make the other copies remember, through a mount of `volfile`, that the bricks with these ids lack

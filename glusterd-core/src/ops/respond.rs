@@ -89,6 +89,9 @@ impl LocalNode {
             NodeRequest::FindAnyFile(r) => response(r, self.find_any_file(&r.path).await),
             NodeRequest::FindShard(r) => response(r, self.find_shard(&r.path).await),
             NodeRequest::ListEntries(r) => response(r, self.list_entries(r).await),
+            NodeRequest::FindLackingAttribute(r) => {
+                response(r, self.find_lacking_attribute(r).await)
+            }
             NodeRequest::FindConflict(r) => response(r, self.find_conflict(r).await),
             NodeRequest::BlameEmpty(r) => response(r, self.blame_empty(r).await),
             // What the installed release's own programs do, and files for them.

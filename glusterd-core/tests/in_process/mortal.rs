@@ -271,6 +271,14 @@ impl BrickFiles for MortalHost {
         self.host.first_conflict(brick, of).await
     }
 
+    async fn first_lacking_attribute(
+        &self,
+        brick: &str,
+        of: &[BrickEntry],
+    ) -> io::Result<Option<String>> {
+        self.host.first_lacking_attribute(brick, of).await
+    }
+
     async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>> {
         self.host.unhealed_file(path, ids).await
     }

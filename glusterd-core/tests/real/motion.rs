@@ -702,6 +702,39 @@ fn no_copy_joins_that_the_others_cannot_be_told_of() {
     field.until("the files are healed", SETTLE, |field| count(field) == "20\n");
 }
 
+/// Under stock's daemon they are gone after the removal.
+#[test]
+fn folders_keep_their_attributes_when_the_first_set_leaves() {
+    let field = with_mounted("volume create v node2:/srv/b/v force");
+    let made = "cd /mnt/m && mkdir -p 'a b/c' && setfattr -n user.x -v 1 'a b/c' && setfattr -n security.NTACL -v 2 'a b'";
+    must(&field.client, made);
+    field.must(1, "volume quota v enable");
+    let limit = "volume quota v limit-usage '/a b/c' 1GB";
+    field.until(limit, SETTLE, |field| field.gluster(1, limit).exit == 0);
+    field.must(1, "volume add-brick v node3:/srv/b/v force");
+    field.must(1, "volume remove-brick v node2:/srv/b/v start");
+    field.until("the files have moved", MOVED, |field| {
+        field.gluster(1, "volume remove-brick v node2:/srv/b/v status").out.contains("completed")
+    });
+    let commit = "volume remove-brick v node2:/srv/b/v commit";
+    let told = field.gluster(1, commit).err;
+    let advice = told.split_once("repeat the command: ").and_then(|(_, it)| it.split_once(" ; "));
+    let (advice, _) = advice.unwrap_or_else(|| panic!("{told}"));
+    must(
+        field.node(2),
+        &format!(
+            "mount -t glusterfs node2:/v /mnt/m && cd /srv/b/v && {}",
+            advice.replace("/mnt/v", "/mnt/m")
+        ),
+    );
+    must(field.node(3), "setfattr -x trusted.glusterfs.quota.limit-set.1 '/srv/b/v/a b/c'");
+    refused(&field, commit, "lack a limit of quota");
+    field.must(1, limit);
+    field.must(1, commit);
+    let read = "cd /srv/b/v && getfattr --only-values -n user.x 'a b/c' && getfattr --only-values -n security.NTACL 'a b'";
+    assert_eq!(field.node(3).sh(read).out, "12");
+}
+
 /// With another owner or mode on the second set's root, clients set all roots to mode 000.
 #[test]
 fn no_set_is_added_while_no_brick_can_be_read() {

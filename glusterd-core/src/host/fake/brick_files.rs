@@ -23,6 +23,14 @@ impl BrickFiles for FakeHost {
         self.fs.device(brick).map(|_| None)
     }
 
+    async fn first_lacking_attribute(
+        &self,
+        brick: &str,
+        _: &[BrickEntry],
+    ) -> io::Result<Option<String>> {
+        self.fs.device(brick).map(|_| None)
+    }
+
     async fn unhealed_file(&self, path: &str, _: &[String]) -> io::Result<Option<Uuid>> {
         self.fs.device(path).map(|_| None)
     }
