@@ -10,7 +10,7 @@ use crate::host::{BrickUsage, Host, ProcessUsage};
 use crate::model::{Counts, ReplicationState, VolumeName, daemon_port};
 use crate::store::{Store, View};
 use crate::supervise::{
-    BrickKey, BrickWorker, Running, Supervisor, daemons_of, swapped_with, task_of,
+    BrickKey, BrickWorker, DiskReads, Running, Supervisor, daemons_of, swapped_with, task_of,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -81,6 +81,7 @@ pub struct Sampler {
     /// Files of certificates.
     certificates: Vec<String>,
     trends: Arc<Trends>,
+    note_reads: DiskReads,
     latest: watch::Sender<Arc<NodeSample>>,
 }
 
@@ -110,7 +111,8 @@ impl Sampler {
         trends: Arc<Trends>,
     ) -> Arc<Sampler> {
         let latest = watch::Sender::default();
-        Arc::new(Sampler { store, host, supervisor, certificates, trends, latest })
+        let note_reads = DiskReads::default();
+        Arc::new(Sampler { store, host, supervisor, certificates, trends, note_reads, latest })
     }
 
     /// Never waits.
@@ -221,11 +223,15 @@ impl Sampler {
         let mut found = Vec::new();
         let runs = |key: &&BrickKey| self.supervisor.brick(&key.volume, &key.path).is_some();
         for key in bricks.keys().filter(runs) {
-            let Some((volume, brick)) = key.find(view) else { continue };
-            let other = timeout(ANSWER_TIMEOUT, swapped_with(&*self.host, volume, brick)).await;
-            found.extend(
-                other.ok().and_then(Result::ok).flatten().map(|other| (key.clone(), other)),
-            );
+            let Some((volume, (_, brick))) = view.volumes.get(&key.volume).zip(key.find(view))
+            else {
+                continue;
+            };
+            let (host, volume, own) = (self.host.clone(), volume.clone(), brick.clone());
+            let read = async move { swapped_with(&*host, &volume, &own).await.ok()? };
+            let other =
+                self.note_reads.within((&brick.path, brick.resets), ANSWER_TIMEOUT, read).await;
+            found.extend(other.flatten().map(|other| (key.clone(), other)));
         }
         found
     }

@@ -109,8 +109,7 @@ impl Supervisor {
         brick: &Brick,
         key: &BrickKey,
     ) -> Result<(), String> {
-        let mark = view.mark_of(volume);
-        let unmarked = match self.host.check_volume_id(&brick.path, mark.0.as_bytes()).await {
+        let unmarked = match self.check_mark(brick, view.mark_of(volume)).await {
             VolumeIdCheck::Ours => None,
             VolumeIdCheck::Missing(why) => Some(why),
             VolumeIdCheck::Other(why) => return Err(why),

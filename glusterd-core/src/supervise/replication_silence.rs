@@ -9,8 +9,9 @@
 use super::replication::LocalSession;
 use super::session_trouble::SessionTrouble;
 use super::supervisor::Supervisor;
-use crate::host::{Command, Dirs};
+use crate::host::{Command, Dirs, Host};
 use crate::model::{Brick, strip_dash_path};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -67,16 +68,19 @@ impl Supervisor {
         if self.host.list(&fetched).await.is_ok_and(|names| !names.is_empty()) {
             return false;
         }
-        let folder = format!("{}/.glusterfs/changelogs/htime", brick.path);
-        let names = self.host.list(&folder).await.unwrap_or_default();
-        let Some(newest) = names.iter().rfind(|name| name.starts_with("HTIME.")) else {
-            return false;
-        };
-        let newest = format!("{folder}/{newest}");
-        let tail = Command::new("tail").args(["-c", &END_BYTES.to_string(), &newest]);
-        let end = self.host.output(&tail, BOUND, END_BYTES).await;
-        end.is_ok_and(|(_, end)| has_unfetched(&end, report.last_synced))
+        let read = end_of_list(self.host.clone(), brick.path.clone());
+        let end = self.disk_reads.within((&brick.path, brick.resets), BOUND, read).await;
+        end.flatten().is_some_and(|end| has_unfetched(&end, report.last_synced))
     }
+}
+
+/// The last bytes of the brick's newest list of changelogs.
+async fn end_of_list(host: Arc<dyn Host>, brick: String) -> Option<Vec<u8>> {
+    let folder = format!("{brick}/.glusterfs/changelogs/htime");
+    let names = host.list(&folder).await.ok()?;
+    let newest = format!("{folder}/{}", names.iter().rfind(|name| name.starts_with("HTIME."))?);
+    let tail = Command::new("tail").args(["-c", &END_BYTES.to_string(), &newest]);
+    Some(host.output(&tail, BOUND, END_BYTES).await.ok()?.1)
 }
 
 /// Whether the list of changelogs ends with one that the worker has not worked on. For one that it has, it notes the

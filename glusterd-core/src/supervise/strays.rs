@@ -4,6 +4,7 @@
 //! clients on, and the log says how to end it.
 
 use super::brick::adopted;
+use super::disk_reads::DISK_TIMEOUT;
 use super::record::{Running, State};
 use super::supervisor::Supervisor;
 use crate::host::{Dirs, Process, VOLUME_ID};
@@ -226,6 +227,14 @@ impl Supervisor {
         }
     }
 
+    /// The id of the volume that the folder belongs to, if it has one. `None`: its disk does not answer.
+    async fn read_mark(&self, path: &str) -> Option<Option<VolumeId>> {
+        let (host, folder) = (self.host.clone(), path.to_owned());
+        let read = async move { host.xattr(&folder, VOLUME_ID).await.ok() };
+        let marked = self.disk_reads.within((path, 0), DISK_TIMEOUT, read).await?;
+        Some(marked.and_then(|id| uuid::Uuid::from_slice(&id).ok()).map(VolumeId))
+    }
+
     async fn judge(&self, view: &View, folder: &str, pid_file: &str) {
         let process = self.host.process_of(pid_file).await;
         let path = match &process {
@@ -233,12 +242,16 @@ impl Supervisor {
             None => None,
         };
         let path = path.as_deref();
-        let marked = match path {
-            Some(path) => self.host.xattr(path, VOLUME_ID).await.ok(),
-            None => None,
+        let fate =
+            |marked| fate(view, self.host.dirs(), folder, pid_file, process.as_ref(), path, marked);
+        let fate = match (fate(None), path) {
+            (StrayFate::Leave, _) => StrayFate::Leave,
+            (unmarked, None) => unmarked,
+            (_, Some(path)) => {
+                self.read_mark(path).await.map_or(StrayFate::Warn("its disk does not answer"), fate)
+            }
         };
-        let marked = marked.and_then(|id| uuid::Uuid::from_slice(&id).ok()).map(VolumeId);
-        match fate(view, self.host.dirs(), folder, pid_file, process.as_ref(), path, marked) {
+        match fate {
             StrayFate::Leave => {}
             StrayFate::Warn(why) => {
                 let pid = process.as_ref().map_or(0, |process| process.pid);

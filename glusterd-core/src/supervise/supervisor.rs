@@ -1,6 +1,7 @@
 //! Owns this node's processes as far as they are wanted or not: brings them in line, looks, calls.
 
 use super::counters::TaskCounters;
+use super::disk_reads::DiskReads;
 use super::first_quorum::FirstQuorum;
 use super::launch::LaunchSettings;
 use super::newer_volumes::NewerVolumes;
@@ -87,6 +88,7 @@ pub struct Supervisor {
     pub(super) first_pid_files: tokio::sync::OnceCell<Vec<(String, String)>>,
     pub(super) first_quorum: FirstQuorum,
     pub(super) signers: Mutex<HashMap<Running, SignerRecord>>,
+    pub(super) disk_reads: DiskReads,
     pub(super) launching: Semaphore,
     pub(super) launching_ports: Mutex<BTreeSet<u16>>,
     /// Held while a brick looks for a process to share.
@@ -127,6 +129,7 @@ impl Supervisor {
             first_pid_files: Default::default(),
             first_quorum: FirstQuorum::default(),
             signers: Mutex::default(),
+            disk_reads: DiskReads::default(),
             launching: Semaphore::new(LAUNCHES_MAX),
             launching_ports: Mutex::default(),
             multiplexing: tokio::sync::Mutex::default(),

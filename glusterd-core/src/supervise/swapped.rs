@@ -3,10 +3,11 @@
 //! All bricks of a volume carry the same id, so GlusterFS serves two disks that are mounted in each other's place, as happens with
 //! `/dev/sdX` in `/etc/fstab`. Clients then read files twice, or put wrong fragments together. See docs/decisions/0137.
 
+use super::disk_reads::DISK_TIMEOUT;
 use super::folder_history::FolderHistory;
 use super::supervisor::Supervisor;
-use crate::host::{BRICK_ID_BYTES_MAX, BRICK_ID_FILE, Host, NotedBrick, reason};
-use crate::model::{Brick, Kind, Volume};
+use crate::host::{BRICK_ID_BYTES_MAX, BRICK_ID_FILE, Host, NotedBrick, VolumeIdCheck, reason};
+use crate::model::{Brick, Kind, Volume, VolumeId};
 use std::io;
 use std::sync::Arc;
 
@@ -74,6 +75,19 @@ pub async fn swapped_with(
 }
 
 impl Supervisor {
+    /// The mark counts as missing if the disk does not answer. The note is read as well, since a start reads it next.
+    pub(super) async fn check_mark(&self, brick: &Brick, mark: VolumeId) -> VolumeIdCheck {
+        let (host, path, note) = (self.host.clone(), brick.path.clone(), brick_id_file(brick));
+        let read = async move {
+            host.text_of(&note, BRICK_ID_BYTES_MAX).await;
+            host.check_volume_id(&path, mark.0.as_bytes()).await
+        };
+        let check = self.disk_reads.within((&brick.path, brick.resets), DISK_TIMEOUT, read).await;
+        check.unwrap_or_else(|| {
+            VolumeIdCheck::Missing(format!("The disk of brick {} does not answer", brick.path))
+        })
+    }
+
     /// # Errors
     /// The folder has the files of another brick of the volume, does not say, or another folder has been this brick since it ran.
     pub(super) async fn refuse_swapped(

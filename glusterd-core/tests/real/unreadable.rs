@@ -45,6 +45,32 @@ fn a_stop_ends_bricks_that_have_lost_their_mark_or_were_started_by_hand() {
     field.all().for_each(|node| assert_eq!(brick_processes(field.node(node)), "", "node{node}"));
 }
 
+/// The disk is a mount of FUSE that nobody serves.
+#[test]
+fn a_disk_that_hangs_holds_up_no_other_volume() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume set all cluster.brick-multiplex on");
+    for volume in ["a", "v"] {
+        field.must(
+            1,
+            &format!("volume create {volume} replica 3 node{{1,2,3}}:/srv/b/{volume} force"),
+        );
+        field.must(1, &format!("volume start {volume}"));
+    }
+    field.mount("v");
+    let (writer, node) = (Writer::begin(&field.client), field.node(3));
+    node.end("TERM");
+    let hang = "pkill -KILL -x glusterfsd; exec 3<> /dev/fuse && \
+                mount -i -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 none /srv/b/a && \
+                { setsid sleep 600 > /dev/null 2>&1 & echo $! > /run/disk.pid; }";
+    assert_eq!(node.sh(hang).exit, 0);
+    field.start(3);
+    node.until("the other brick runs", SETTLE, |it| is_online(it, "v node3:/srv/b/v"));
+    assert_eq!(node.sh("kill $(cat /run/disk.pid) && umount -l /srv/b/a").exit, 0);
+    node.until("the brick runs", SETTLE, |it| is_online(it, "a node3:/srv/b/a"));
+    writer.end(&field.client);
+}
+
 #[test]
 fn a_shared_process_that_does_not_answer_is_not_killed_for_one_brick() {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);

@@ -1,0 +1,56 @@
+//! Reads of bricks' disks that may never end, as when a storage network is lost. Whoever serves several volumes must not wait for one.
+//!
+//! Such a read keeps its thread, so no further one is begun for the same brick until it has ended.
+
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::time::Duration;
+use tokio::task::AbortHandle;
+use tokio::time::timeout;
+
+/// A disk that has spun down answers within this time.
+pub const DISK_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The reads that are overdue, by the paths of their bricks and how often these were given another disk.
+#[derive(Debug, Default)]
+pub struct DiskReads(Mutex<HashMap<(String, u64), AbortHandle>>);
+
+impl DiskReads {
+    /// `None`: `read` has not ended within `bound`, or an earlier one has not yet.
+    pub async fn within<T: Send + 'static>(
+        &self,
+        (path, resets): (&str, u64),
+        bound: Duration,
+        read: impl Future<Output = T> + Send + 'static,
+    ) -> Option<T> {
+        let disk = (path.to_owned(), resets);
+        self.0.lock().retain(|_, overdue| !overdue.is_finished());
+        if self.0.lock().contains_key(&disk) {
+            return None;
+        }
+        let mut task = tokio::spawn(read);
+        let Ok(ended) = timeout(bound, &mut task).await else {
+            self.0.lock().insert(disk, task.abort_handle());
+            return None;
+        };
+        ended.ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::sync::oneshot;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_disk_is_not_read_again_while_a_read_of_it_is_overdue() {
+        let (reads, (answer, answered)) = (DiskReads::default(), oneshot::channel::<()>());
+        let quick = async |disk| reads.within(disk, DISK_TIMEOUT, async { 1 }).await;
+        assert_eq!(reads.within(("/a", 0), DISK_TIMEOUT, answered).await, None);
+        assert_eq!(quick(("/a", 0)).await, None);
+        assert_eq!((quick(("/b", 0)).await, quick(("/a", 1)).await), (Some(1), Some(1)));
+        drop(answer);
+        tokio::time::sleep(DISK_TIMEOUT).await;
+        assert_eq!(quick(("/a", 0)).await, Some(1));
+    }
+}
