@@ -9,14 +9,15 @@ use super::service_work::VOLFILE_BYTES_MAX;
 use super::serving::Failure;
 use super::shd::{self, ShdMove, ShdRecord};
 use super::supervisor::Supervisor;
-use crate::host::{OperatorEvent, ProcessRef};
+use crate::host::{OperatorEvent, ProcessRef, Signal};
 use crate::model::VolumeName;
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
 use crate::store::View;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 
 const CALL_BOUND: Duration = Duration::from_secs(30);
 const LAUNCH_TRIES: usize = 3;
@@ -42,14 +43,24 @@ impl Supervisor {
         let served = view.volumes.values().filter(|volume| shd::is_served(volume));
         self.heal_after_changes(view, served);
         let stamp = shd::served_stamp(view);
-        let moves = shd::decide(&shapes, &stamp, self.shd.lock().as_ref());
-        for step in moves {
-            let volume = step.volume().cloned();
-            if let Err(text) = self.perform_shd(view, step, &texts).await {
-                tracing::error!(?volume, text, "self-heal daemon");
-                self.host.tell_operators(&OperatorEvent::ServiceFailed(HEALER));
-                failures.push(Failure { volume, text });
+        let decide = || VecDeque::from(shd::decide(&shapes, &stamp, self.shd.lock().as_ref()));
+        let (mut moves, mut is_renewed) = (decide(), false);
+        while let Some(step) = moves.pop_front() {
+            let (volume, begun) = (step.volume().cloned(), Instant::now());
+            let is_call = matches!(step, ShdMove::Attach(_) | ShdMove::Detach(_));
+            let Err(text) = self.perform_shd(view, step, &texts).await else { continue };
+            tracing::error!(?volume, text, "self-heal daemon");
+            // A process that hangs heals nothing, and would keep all volumes with copies from starting.
+            if is_call
+                && begun.elapsed() >= CALL_BOUND
+                && !is_renewed
+                && self.kill_shd().await.is_ok()
+            {
+                (moves, is_renewed) = (decide(), true);
+                continue;
             }
+            self.host.tell_operators(&OperatorEvent::ServiceFailed(HEALER));
+            failures.push(Failure { volume, text });
         }
         let mut record = self.shd.lock();
         let record = record.get_or_insert_with(|| ShdRecord {
@@ -171,6 +182,15 @@ impl Supervisor {
         self.unlink(&self.host.dirs().shd_pid_file(name)).await;
         self.processes_changed();
         Ok(())
+    }
+
+    /// One that hangs would not end on TERM before the command has given up.
+    async fn kill_shd(&self) -> Result<(), String> {
+        if let Some(running) = self.running_shd() {
+            let killed = self.host.signal(&running.reference(), Signal::Kill).await;
+            killed.map_err(|error| error.to_string())?;
+        }
+        self.stop_shd().await
     }
 
     async fn stop_shd(&self) -> Result<(), String> {

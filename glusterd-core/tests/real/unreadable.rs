@@ -72,6 +72,21 @@ fn a_disk_that_hangs_holds_up_no_other_volume() {
 }
 
 #[test]
+fn a_self_heal_daemon_that_hangs_is_replaced_when_a_volume_starts() {
+    let field = with_mounted_copies();
+    field.must(1, "volume create w replica 3 node{1,2,3}:/srv/b/w force");
+    let (writer, node) = (Writer::begin(&field.client), field.node(3));
+    let healer = || node.sh("pgrep -f 'process-name glustersh[d]'").out;
+    let hung = healer();
+    assert_eq!(node.sh(&format!("kill -STOP {hung}")).exit, 0);
+    field.must(1, "volume start w");
+    let now = healer();
+    assert!(now.lines().count() == 1 && now != hung, "{now}");
+    assert_eq!(node.sh("cat /run/gluster/shd/[vw]/*.pid | sort -u").out, now);
+    writer.end(&field.client);
+}
+
+#[test]
 fn a_shared_process_that_does_not_answer_is_not_killed_for_one_brick() {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);
     field.must(1, "volume set all cluster.brick-multiplex on");
