@@ -5,7 +5,8 @@ use crate::health::{ClientCounter, ReportSource, RollbackWatch, keep_registered}
 use crate::membership::{self, Announcement};
 use crate::ops::hold_beside_other_stores;
 use crate::tasks::{
-    keep_services, keep_signers, keep_task_counts, lead_upkeep, start_late_bricks, tend_sessions,
+    keep_services, keep_signers, keep_task_counts, lead_upkeep, prefer_connectors,
+    start_late_bricks, tend_sessions,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,6 +38,7 @@ impl DaemonParts {
         tokio::spawn(start_late_bricks(self.local.clone()));
         tokio::spawn(keep_services(self.local.clone()));
         tokio::spawn(keep_signers(self.local.clone()));
+        tokio::spawn(prefer_connectors(self.local.clone()));
         tokio::spawn(self.health.clone().follow());
         self.report_health();
         tokio::spawn(self.local.departures.clone().watch(self.store.subscribe()));

@@ -124,7 +124,7 @@ impl Host for FakeHost {
         self.state.lock().processes.contains_key(&pid).then(ProcessUsage::default)
     }
 
-    async fn thread_count(&self, _: i32, _: &'static str) -> Option<usize> {
+    async fn threads(&self, _: i32, _: &'static str) -> Option<Vec<i32>> {
         None
     }
 

@@ -128,8 +128,8 @@ pub trait Host: BrickFiles + fmt::Debug + Send + Sync + 'static {
     /// `None`: it has ended.
     async fn process_usage(&self, pid: i32) -> Option<ProcessUsage>;
 
-    /// How many threads of the process have that name. `None`: it has ended.
-    async fn thread_count(&self, pid: i32, name: &'static str) -> Option<usize>;
+    /// The ids of the threads of the process that have that name. `None`: it has ended.
+    async fn threads(&self, pid: i32, name: &'static str) -> Option<Vec<i32>>;
 
     /// A whole file of at most `bytes_max` bytes; a longer one is an error.
     async fn read(&self, path: &str, bytes_max: u64) -> io::Result<Vec<u8>>;

@@ -114,8 +114,8 @@ impl Host for RealHost {
         blocking(move || super::usage::process_usage(pid)).await
     }
 
-    async fn thread_count(&self, pid: i32, name: &'static str) -> Option<usize> {
-        blocking(move || super::usage::thread_count(pid, name)).await
+    async fn threads(&self, pid: i32, name: &'static str) -> Option<Vec<i32>> {
+        blocking(move || super::usage::threads(pid, name)).await
     }
 
     async fn read(&self, path: &str, bytes_max: u64) -> io::Result<Vec<u8>> {

@@ -84,10 +84,12 @@ pub(super) fn process_usage(pid: i32) -> Option<ProcessUsage> {
 }
 
 /// `None`: the process has ended.
-pub(super) fn thread_count(pid: i32, name: &str) -> Option<usize> {
+pub(super) fn threads(pid: i32, name: &str) -> Option<Vec<i32>> {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task")).ok()?.flatten();
-    let names = threads.filter_map(|it| std::fs::read_to_string(it.path().join("comm")).ok());
-    Some(names.filter(|it| it.trim_end() == name).count())
+    let has_name = |thread: &std::fs::DirEntry| {
+        std::fs::read_to_string(thread.path().join("comm")).is_ok_and(|it| it.trim_end() == name)
+    };
+    Some(threads.filter(has_name).filter_map(|it| it.file_name().to_str()?.parse().ok()).collect())
 }
 
 fn usage_of(stat: &str, status: &str, uptime: &str) -> Option<ProcessUsage> {

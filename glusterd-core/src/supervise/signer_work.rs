@@ -19,11 +19,11 @@ impl Supervisor {
         let named = self.bricks_without_signer();
         let mut records = HashMap::new();
         for (process, bricks) in self.processes_with_bitrot(view).await {
-            let Some(signers) = self.host.thread_count(process.pid, SIGNER_THREAD).await else {
+            let Some(signers) = self.host.threads(process.pid, SIGNER_THREAD).await else {
                 continue;
             };
             let mut record = self.signers.lock().get(&process).cloned().unwrap_or_default();
-            for key in record.note(bricks, signers) {
+            for key in record.note(bricks, signers.len()) {
                 let Some((of, at)) = key.find(view) else { continue };
                 let (volume, brick) = (key.volume.as_str(), key.path.as_str());
                 info!(volume, brick, "a brick loads its volfile again to get its signer back");

@@ -24,7 +24,7 @@ pub use dumps::DumpSchedule;
 pub use installed::follow_release;
 pub use late_bricks::start_late_bricks;
 pub use leader::lead_upkeep;
-pub use repairs::{keep_services, keep_signers};
+pub use repairs::{keep_services, keep_signers, prefer_connectors};
 pub use sessions::tend_sessions;
 pub use task_counts::keep_task_counts;
 pub use tracker::TaskTracker;

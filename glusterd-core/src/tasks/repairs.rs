@@ -3,6 +3,7 @@
 //! Every node looks after its own.
 
 use crate::ops::LocalNode;
+use crate::supervise::Connectors;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -17,6 +18,17 @@ pub async fn keep_signers(node: Arc<LocalNode>) {
     loop {
         sleep(LOOK).await;
         node.supervisor.restart_signers(&node.converger.with_kept(&node.store.view())).await;
+    }
+}
+
+/// Runs for ever.
+pub async fn prefer_connectors(node: Arc<LocalNode>) {
+    let mut connectors = Connectors::default();
+    loop {
+        sleep(LOOK / 2).await;
+        connectors
+            .prefer_new(&node.supervisor, &node.converger.with_kept(&node.store.view()))
+            .await;
     }
 }
 

@@ -196,8 +196,8 @@ macro_rules! through {
                 self.host.process_usage(pid).await
             }
 
-            async fn thread_count(&self, pid: i32, name: &'static str) -> Option<usize> {
-                self.host.thread_count(pid, name).await
+            async fn threads(&self, pid: i32, name: &'static str) -> Option<Vec<i32>> {
+                self.host.threads(pid, name).await
             }
 
             /// Waiting changes nothing, and a daemon always waits for its processes.

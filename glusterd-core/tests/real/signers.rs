@@ -43,7 +43,11 @@ fn files_are_signed_after_changes_and_restarts() {
 
     assert_eq!(field.client.sh("echo text > /mnt/m/signed").exit, 0);
     let is_signed = "getfattr -n trusted.bit-rot.signature /srv/b/v/signed";
-    // One in twelve of GlusterFS's bitrot daemons hears of no files from its start on, under stock's daemon too.
+    let policies = "ps -eL -o cls=,comm= | grep clogecon";
+    field
+        .all()
+        .for_each(|node| assert_eq!(field.node(node).sh(policies).out.trim(), "FF glfs_clogecon"));
+    // With that priority one in a hundred of GlusterFS's bitrot daemons hears of no files from its start on.
     field.until("a copy is signed", SETTLE, |field| {
         field.all().any(|node| field.node(node).sh(is_signed).exit == 0)
     });
