@@ -42,6 +42,12 @@ impl SignerRecord {
         }
         let changed = bricks.iter().filter(|(key, now)| self.confirmed.get(key) != Some(now));
         self.suspects = changed.map(|(key, _)| key.clone()).collect();
+        // A brick that has joined the process since has begun with its signer, as after `add-brick`.
+        let former: BTreeSet<BrickKey> =
+            self.suspects.iter().filter(|it| self.confirmed.contains_key(it)).cloned().collect();
+        if former.len() == missing {
+            self.suspects = former;
+        }
         if self.suspects.len() < missing {
             self.suspects = bricks.into_keys().collect();
         }
@@ -88,6 +94,15 @@ mod tests {
             let last = looks.iter().map(|(versions, count)| look(&mut record, *versions, *count));
             assert_eq!(last.collect::<Vec<_>>().pop().unwrap(), expected, "{what}");
         }
+    }
+
+    #[test]
+    fn a_brick_that_has_joined_is_not_suspected_beside_one_that_was_changed() {
+        let mut record = SignerRecord::default();
+        for _ in 0..2 {
+            record.note([(BrickKey::new(&name("a"), "/b"), 1)].into(), 1);
+        }
+        assert_eq!(look(&mut record, [2, 1], 1), "a");
     }
 
     #[test]

@@ -55,6 +55,27 @@ fn files_are_signed_after_changes_and_restarts() {
     writer.end(&field.client);
 }
 
+/// Under stock's daemon the old bricks sign nothing from then on.
+#[test]
+fn a_shared_process_has_all_signers_after_add_brick() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume set all cluster.brick-multiplex on");
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.must(1, "volume bitrot v enable");
+    field.until("the signers run", SETTLE, |field| {
+        field.all().all(|node| signers(field.node(node)) == 1)
+    });
+    // The daemons have looked twice by then.
+    std::thread::sleep(std::time::Duration::from_secs(8));
+    field.must(1, "volume add-brick v node{1,2,3}:/srv/b/w force");
+    // The old bricks have loaded their new volfiles by then.
+    std::thread::sleep(std::time::Duration::from_secs(5));
+    field.until("all signers run", SETTLE, |field| {
+        field.all().all(|node| signers(field.node(node)) == 2)
+    });
+}
+
 #[test]
 fn a_shared_process_that_lacks_an_unknown_signer_is_named() {
     let sandbox = Sandbox::started(Kind::Ours);
