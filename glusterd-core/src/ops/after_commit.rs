@@ -1,7 +1,7 @@
 //! What follows a commit: the nodes bring themselves in line, and a change that they cannot carry out is taken back.
 
 use super::command::{Commit, NodeRequests};
-use super::committed::{CommittedChange, HELD, NodeFailed};
+use super::committed::{CommittedChange, HELD, MADE_ELSEWHERE, NodeFailed};
 use super::concerned::Concerned;
 use super::engine::Engine;
 use super::new_bricks::{DownBricks, JoiningBricks};
@@ -22,7 +22,7 @@ use tokio::time::Instant;
 /// At taking back a change that a node could not carry out.
 const TAKE_BACK_ATTEMPTS: usize = 4;
 
-/// Of a change that stays. Most failures of nodes pass, since these try again; one that is held does not.
+/// Of a change that stays. Most failures of nodes pass, since these try again. One that is held does not, which the note says.
 fn outcome(view: &View, commit: Commit, mut failed: Vec<NodeFailed>) -> Result<String, Refusal> {
     let fatal = |(_, text): &&NodeFailed| commit.fatal.is_some_and(|part| text.contains(part));
     if let Some((_, text)) = failed.iter().find(fatal) {
@@ -33,7 +33,22 @@ fn outcome(view: &View, commit: Commit, mut failed: Vec<NodeFailed>) -> Result<S
         return Ok(commit.note.unwrap_or_default());
     }
     let text = unconverged_text(view, &failed);
-    Err(Refusal::staged(format!("{text}\nThe change was made, and counts on the other nodes.")))
+    tracing::warn!(text, "a change has no effect on a node");
+    Ok(format!("{text}\n{MADE_ELSEWHERE}"))
+}
+
+/// A node that cannot read a record does not know whether a change concerns it.
+fn drop_unconcerned(failed: &mut Vec<NodeFailed>, change: &CommittedChange<'_>, views: [&View; 2]) {
+    let volumes = || {
+        views
+            .iter()
+            .flat_map(|view| change.volumes.iter().filter_map(|it| view.any_volume(it.as_str())))
+    };
+    failed.retain(|(node, text)| {
+        !text.starts_with(HELD)
+            || change.first.iter().any(|(to, _)| to == node)
+            || volumes().any(|it| it.local_bricks(*node).next().is_some())
+    });
 }
 
 impl Engine {

@@ -42,7 +42,11 @@ impl PoolNodes {
         cut_off.extend(still_silent);
         let (nodes, state, advice) = match (held.is_empty(), cut_off.is_empty()) {
             (true, true) => return Ok(()),
-            (false, _) => (held, "and waits for a decision", "'glusterd health' says which"),
+            (false, _) => (
+                held,
+                "and waits for a decision",
+                "'glusterd health' says which, unless it has just started",
+            ),
             (true, false) => (
                 cut_off,
                 "without a session with the coordination service",

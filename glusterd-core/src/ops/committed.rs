@@ -24,3 +24,5 @@ pub type NodeFailed = (NodeId, String);
 
 /// How the failure of a node begins that is held.
 pub(super) const HELD: &str = "That node does not follow the pool's configuration now.";
+/// How the note of a change ends that such a node does not follow.
+pub const MADE_ELSEWHERE: &str = "The change was made, and counts on the other nodes.";

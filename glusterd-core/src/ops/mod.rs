@@ -72,6 +72,7 @@ mod unowned;
 pub use clients::{Clients, ConnectedClient};
 pub use command::*;
 pub use command_hooks::CommandHooks;
+pub use committed::MADE_ELSEWHERE;
 pub use committed::NodeFailed;
 pub use converge::{Announce, Converger, Readers};
 pub use departures::Departures;

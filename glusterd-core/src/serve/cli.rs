@@ -8,6 +8,7 @@ use super::registry::{Connection, ConnectionPeer};
 use crate::cli::{ROWS, peers, refuse_long_status, refuse_unknown_host};
 use crate::host::MountBroker;
 use crate::model::{Pace, Refusal, quoted};
+use crate::ops::MADE_ELSEWHERE;
 use crate::rpc::cli::{
     CliProc, CliReq, CliRsp, FsmLogReq, FsmLogRsp, GetwdRsp, MountReq, MountRsp, PeerListReq,
     PeerListRsp, UmountReq, UmountRsp,
@@ -69,7 +70,11 @@ impl CliProgram {
                     ConnectionPeer::Tcp(_) => refuse_unknown_host(&view, &request),
                 };
                 match checked {
-                    Ok(()) => self.commands.run(&author, row, &request, &mut reply).await,
+                    Ok(()) => self
+                        .commands
+                        .run(&author, row, &request, &mut reply)
+                        .await
+                        .and_then(as_shown),
                     Err(refusal) => Err(refusal),
                 }
             }
@@ -195,6 +200,15 @@ fn cut(refusal: &str) -> String {
 /// Volumes are mounted for users of this machine; stock's daemon mounts for anybody on the network.
 fn local_user(from: &Connection) -> Result<u32, Reject> {
     from.user().ok_or(Reject::ProcedureUnavailable)
+}
+
+/// The CLI shows the text of hardly any success. So a change that a held node does not follow is told as a failure, as stock tells one that
+/// a peer has failed at. Callers that give several commands go on instead.
+fn as_shown(done: CommandDone) -> Result<CommandDone, Refusal> {
+    match done.text.ends_with(MADE_ELSEWHERE) {
+        true => Err(Refusal::staged(done.text)),
+        false => Ok(done),
+    }
 }
 
 /// With messages of their own, and so without a row in the table of commands.

@@ -5,7 +5,6 @@ use crate::members::{done, formed, set, simple};
 use crate::pool::Pool;
 use coord_api::{CoordinatorExt, ReadOpts, Txn};
 use glusterd_core::model::VolumeName;
-use glusterd_core::store::HoldCause;
 
 fn is_held(pool: &Pool, at: usize) -> bool {
     let why = pool.parts(at).store.readiness().borrow().why_held();
@@ -40,22 +39,4 @@ fn a_node_is_held_until_it_can_read_all_records() {
     done(set(&pool, 2, "v", "64MB"));
     pool.settle();
     assert_eq!(pool.faults(), [""; 0]);
-}
-
-/// Its bricks go on as before: a client that was shut out would keep its access there.
-#[test]
-fn a_change_that_a_held_node_does_not_follow_says_so() {
-    let pool = formed(3, 148);
-    done(bricks(&pool, CREATE, "h1:/bricks/a h2:/bricks/a"));
-    done(simple(&pool, 0, START, "v"));
-    let hold = |at| pool.parts(at).store.set_hold(HoldCause::SetBack, Some("Decide.".into()));
-    hold(2);
-    done(set(&pool, 0, "v", "32MB"));
-    hold(1);
-    let no = set(&pool, 0, "v", "64MB").wait().unwrap().unwrap_err();
-    assert_eq!(
-        no.text,
-        "Commit failed on h2. That node does not follow the pool's configuration now. Decide.\nThe change was made, and counts on \
-         the other nodes."
-    );
 }

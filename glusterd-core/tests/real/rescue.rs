@@ -261,6 +261,11 @@ fn brick_stays_until(answer: &str) -> Field {
     assert_eq!(field.node(2).sh("pgrep -x glusterfsd").out, brick);
     let refused = field.gluster(3, "volume add-brick w node3:/srv/b/more force");
     assert!(refused.exit != 0 && refused.err.contains("waits for a decision"), "{refused:?}");
+    let told = field.gluster(3, "volume set w auth.reject 192.0.2.1").err;
+    assert!(
+        told.contains("node1. That node does not follow") && told.contains("The change was made"),
+        "{told}"
+    );
     let force = if answer == "service" { "--force" } else { "" };
     let kept = field.node(1).sh(&format!("glusterd coordinator keep {answer} --yes {force}"));
     assert_eq!(kept.out, "Done.\n", "{kept:?}");
