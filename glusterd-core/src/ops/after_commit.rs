@@ -74,8 +74,10 @@ impl Engine {
             first: &first,
             hooks: commit.hooks.as_ref(),
             are_pre_hooks_done: pre_hooks.is_everywhere,
+            stays: commit.if_failed.is_empty(),
         };
-        let failed = self.nodes.converge(&change, until).await;
+        let mut failed = self.nodes.converge(&change, until).await;
+        drop_unconcerned(&mut failed, &change, [&before.view, &self.store.view()]);
         let down = match &commit.new_bricks {
             Some(new) if !failed.is_empty() => self.nodes.down_bricks(new, until).await,
             _ => None,
@@ -154,6 +156,7 @@ impl Engine {
             first: &[],
             hooks: None,
             are_pre_hooks_done: false,
+            stays: true,
         };
         self.nodes.converge(&change, until).await;
         self.nodes.announce_growth(commit, until).await;

@@ -17,6 +17,8 @@ pub(super) struct CommittedChange<'a> {
     pub hooks: Option<&'a CommandHooks>,
     /// Whether the other nodes have run the `pre` scripts.
     pub are_pre_hooks_done: bool,
+    /// Whether it stays also if a node cannot carry it out.
+    pub stays: bool,
 }
 
 /// A node that could not bring itself in line.

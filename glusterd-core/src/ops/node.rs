@@ -124,14 +124,14 @@ impl LocalNode {
         let me = self.me().0;
         let first = request.first.iter().filter(|(node, _)| *node == me).map(|(_, first)| first);
         let failed = self.converge(Revision(request.revision), &volumes, first, until).await;
-        if !failed.is_empty() {
-            let texts: Vec<String> = failed.into_iter().map(|(_, text)| text).collect();
-            return Err(Refusal::staged(texts.join("\n")));
-        }
-        if let Some(hooks) = &request.hooks {
+        let has_files = self.converger.progress().borrow().files >= request.revision;
+        if let Some(hooks) = &request.hooks
+            && (failed.is_empty() || hooks.change_stays && has_files)
+        {
             self.post_hooks(&hooks.event, &hooks.post, false);
         }
-        Ok(())
+        let texts: Vec<String> = failed.into_iter().map(|(_, text)| text).collect();
+        if texts.is_empty() { Ok(()) } else { Err(Refusal::staged(texts.join("\n"))) }
     }
 
     pub(super) fn announce_growth(&self, volumes: &[(String, u32)]) {

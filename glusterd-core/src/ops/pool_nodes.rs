@@ -71,6 +71,7 @@ impl PoolNodes {
                 pre: hooks.pre.clone(),
                 is_pre_done: change.are_pre_hooks_done,
                 post: hooks.post.clone(),
+                change_stays: change.stays,
             }),
             first: change.first.iter().map(|(node, first)| (node.0, first.clone())).collect(),
         });

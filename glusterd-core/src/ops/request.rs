@@ -309,6 +309,9 @@ pub struct RemoteHooks {
     #[serde(default)]
     pub is_pre_done: bool,
     pub post: Vec<String>,
+    /// The change is not taken back if a node fails, so that node runs `post` all the same.
+    #[serde(default)]
+    pub change_stays: bool,
 }
 
 impl CallBrick {

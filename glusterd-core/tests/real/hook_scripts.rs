@@ -101,3 +101,19 @@ fn the_shared_storage_stays_mounted_across_a_restart_and_a_change() {
     assert_eq!(node.sh(&format!("touch {place}/f")).exit, 0);
     assert_eq!(field.node(1).sh(&format!("test -e {place}/f")).exit, 0);
 }
+
+/// The node would be without its share of Samba, also when the brick has come up.
+#[test]
+fn a_node_whose_brick_does_not_start_runs_its_post_scripts() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    let script = "/var/lib/glusterd/hooks/1/start/post/S50mark";
+    let made = format!(
+        "rm -r /srv/b/v && printf '#!/bin/sh\\ntouch /run/mark\\n' > {script} && chmod +x {script}"
+    );
+    assert_eq!(field.node(2).sh(&made).exit, 0);
+    field.must(1, "volume start v force");
+    field.until("the script has run", SETTLE, |field| {
+        field.node(2).sh("test -e /run/mark").exit == 0
+    });
+}
