@@ -171,6 +171,9 @@ impl Converger {
             }
             self.progress.send_modify(|progress| progress.begin(&view, &changed));
             written = on_disk(written, &view, report);
+            if !changed.is_empty() {
+                self.supervisor.set_newest_view(view.clone());
+            }
             for volume in changed {
                 self.bring_in_line(volume, view.clone());
             }

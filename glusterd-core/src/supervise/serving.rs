@@ -20,12 +20,18 @@ pub struct Failure {
 pub struct Serving {
     /// The view of whoever asked last, and how many have asked.
     asked: Mutex<(Option<Arc<View>>, u64)>,
+    /// The last view that was given to any volume. One that was slow asks with an earlier one, which would end the daemons of others.
+    newest: Mutex<Option<Arc<View>>>,
     /// Held while it is done: how many it has been done for, and what failed in the end.
     done: tokio::sync::Mutex<(u64, Arc<[Failure]>)>,
 }
 
 impl Serving {
-    /// Does `work`, with the view of whoever asked last, unless it is done for the caller meanwhile.
+    pub(super) fn set_newest(&self, view: Arc<View>) {
+        *self.newest.lock() = Some(view);
+    }
+
+    /// Does `work`, with the newest view or else that of whoever asked last, unless it is done for the caller meanwhile.
     /// Returns what failed.
     pub(super) async fn once_for_all(
         &self,
@@ -39,8 +45,8 @@ impl Serving {
         };
         let mut done = self.done.lock().await;
         if done.0 < place {
-            let (newest, places) = self.asked.lock().clone();
-            let view = newest.expect("kept until it is done");
+            let (last, places) = self.asked.lock().clone();
+            let view = self.newest.lock().clone().or(last).expect("kept until it is done");
             *done = (places, work(view).await.into());
             let mut asked = self.asked.lock();
             if asked.1 == places {

@@ -203,6 +203,12 @@ impl Supervisor {
         failures
     }
 
+    /// From now on the daemons that serve several volumes go by this view, whichever one [`Supervisor::converge`] was called with. Its
+    /// volfiles must be on disk.
+    pub fn set_newest_view(&self, view: Arc<View>) {
+        self.serving.set_newest(view);
+    }
+
     /// Whether this daemon was told to speak IPv6 alone.
     pub fn speaks_inet6(&self) -> bool {
         self.settings.address_family.as_deref() == Some("inet6")

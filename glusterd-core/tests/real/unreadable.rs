@@ -45,25 +45,17 @@ fn a_stop_ends_bricks_that_have_lost_their_mark_or_were_started_by_hand() {
     field.all().for_each(|node| assert_eq!(brick_processes(field.node(node)), "", "node{node}"));
 }
 
-/// The disk is a mount of FUSE that nobody serves.
+/// Covers the brick of volume `a` with a mount of FUSE that nobody serves.
+const HANG: &str = "exec 3<> /dev/fuse && mount -i -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 none /srv/b/a && \
+                    { setsid sleep 600 > /dev/null 2>&1 & echo $! > /run/disk.pid; }";
+
 #[test]
 fn a_disk_that_hangs_holds_up_no_other_volume() {
-    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
-    field.must(1, "volume set all cluster.brick-multiplex on");
-    for volume in ["a", "v"] {
-        field.must(
-            1,
-            &format!("volume create {volume} replica 3 node{{1,2,3}}:/srv/b/{volume} force"),
-        );
-        field.must(1, &format!("volume start {volume}"));
-    }
+    let field = with_shared_process(&["a", "v"]);
     field.mount("v");
     let (writer, node) = (Writer::begin(&field.client), field.node(3));
     node.end("TERM");
-    let hang = "pkill -KILL -x glusterfsd; exec 3<> /dev/fuse && \
-                mount -i -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 none /srv/b/a && \
-                { setsid sleep 600 > /dev/null 2>&1 & echo $! > /run/disk.pid; }";
-    assert_eq!(node.sh(hang).exit, 0);
+    assert_eq!(node.sh(&format!("pkill -KILL -x glusterfsd; {HANG}")).exit, 0);
     field.start(3);
     node.until("the other brick runs", SETTLE, |it| is_online(it, "v node3:/srv/b/v"));
     assert_eq!(node.sh("kill $(cat /run/disk.pid) && umount -l /srv/b/a").exit, 0);
@@ -84,6 +76,44 @@ fn a_self_heal_daemon_that_hangs_is_replaced_when_a_volume_starts() {
     assert!(now.lines().count() == 1 && now != hung, "{now}");
     assert_eq!(node.sh("cat /run/gluster/shd/[vw]/*.pid | sort -u").out, now);
     writer.end(&field.client);
+}
+
+#[test]
+fn a_stop_that_takes_long_ends_no_daemon_of_a_volume_that_was_started_meanwhile() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create slow node1:/srv/b/slow force");
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start slow");
+    let node = field.node(1);
+    let frozen = brick_processes(node);
+    assert_eq!(node.sh(&format!("kill -STOP {frozen}")).exit, 0);
+    let daemons = || node.sh("pgrep -f 'process-name (glustersh[d]|quota[d])'").out;
+    std::thread::scope(|scope| {
+        let stop = scope.spawn(|| field.must(2, "volume stop slow"));
+        node.until("the stop is made", SETTLE, |it| {
+            it.gluster("volume info slow").out.contains("Stopped")
+        });
+        field.must(3, "volume start v");
+        field.must(3, "volume quota v enable");
+        let ran = daemons();
+        assert!(!stop.is_finished() && ran.lines().count() == 2, "{ran}");
+        node.sh(&format!("kill -CONT {frozen}"));
+        stop.join().unwrap();
+        assert_eq!(daemons(), ran);
+    });
+}
+
+fn with_shared_process(volumes: &[&str]) -> Field {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume set all cluster.brick-multiplex on");
+    for volume in volumes {
+        field.must(
+            1,
+            &format!("volume create {volume} replica 3 node{{1,2,3}}:/srv/b/{volume} force"),
+        );
+        field.must(1, &format!("volume start {volume}"));
+    }
+    field
 }
 
 #[test]
