@@ -223,6 +223,8 @@ pub fn decide(
             (false, false) => Pause,
             _ => Nothing,
         },
+        // Its workers work on.
+        MonitorState::Dead { .. } if !runs => Stop,
         // What does not run needs no pause: it starts when the session goes on.
         _ if !runs => Nothing,
         MonitorState::Dead { again } if starts == record.starts && now < *again => Nothing,
@@ -280,9 +282,10 @@ mod tests {
         check(Paused, &running(false), &[], 1, MonitorMove::Pause);
         check(Paused, &running(true), &[], 1, MonitorMove::Nothing);
         check(Paused, &running(true), &[("sync-jobs", "7")], 1, MonitorMove::Stop);
-        check(Paused, &due, &[], 1, MonitorMove::Nothing);
+        check(Paused, &due, &[], 1, MonitorMove::Stop);
         check(Stopped, &running(true), &[], 1, MonitorMove::Stop);
-        check(Stopped, &due, &[], 1, MonitorMove::Nothing);
+        check(Stopped, &due, &[], 1, MonitorMove::Stop);
+        check(Stopped, &MonitorState::Stopped, &[], 1, MonitorMove::Nothing);
     }
 
     #[test]

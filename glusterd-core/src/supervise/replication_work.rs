@@ -143,7 +143,14 @@ impl Supervisor {
         let conf_file = conf_file(self.host.dirs(), volume, session);
         let mut record = MonitorRecord::stopped(&session.secondary);
         let pid_file = Dirs::monitor_pid_file(&volume.name, &session.secondary);
-        let Some(process) = self.monitor_of(&pid_file, &conf_file).await else { return record };
+        let Some(process) = self.monitor_of(&pid_file, &conf_file).await else {
+            if wanted != ReplicationState::Started
+                && !self.host.text_of(&pid_file, FILE_BYTES_MAX).await.is_empty()
+            {
+                record.state = MonitorState::Dead { again: Instant::now() };
+            }
+            return record;
+        };
         let conf = self.host.text_of(&conf_file, FILE_BYTES_MAX).await;
         record.setup = MonitorSetup::found(&process, &settings(&conf));
         let process = Running::portless(process.pid, conf_file);

@@ -84,6 +84,8 @@ fn files_arrive_and_what_fails_is_named() {
     });
     arrives(&field, "second");
 
+    // Its workers outlive it.
+    must(field.node(1), &format!("kill -9 $({monitor}) && sleep 1"));
     field.must(1, &format!("{SESSION} stop"));
     let left = field.node(1).sh("pgrep -fa 'syncdaemon/[g]syncd.py'");
     assert_eq!(left.out, "", "{left:?}");
