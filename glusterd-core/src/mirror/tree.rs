@@ -161,6 +161,10 @@ impl Mirror {
         self.expect(note, written, new, changed.iter().map(|(_, volume)| &***volume), &mut report);
         self.pool_files(written, new, &mut report);
         self.note_peers(note, new, &mut report);
+        if self.is_behind.load(Ordering::Relaxed) {
+            // Clients may have volfiles that never reached the disk.
+            report.volumes.extend(changed.iter().map(|(name, _)| (*name).clone()));
+        }
         for (_, volume) in &changed {
             let before = report.damage.len();
             self.volume(new, volume, &observed(volume), &mut report);

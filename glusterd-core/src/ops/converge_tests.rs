@@ -67,6 +67,8 @@ fn a_volfile_that_cannot_be_written_is_announced_and_served() {
     let (is_announced, text) = apply(&["/b", "/new"]);
     assert!(is_announced && text.unwrap().contains("/new"));
     std::fs::remove_file(&vols).unwrap();
+    std::fs::rename(folder.path().join("aside"), &vols).unwrap();
+    assert_eq!(apply(&["/b"]), (true, None), "it was taken back before it was written");
     assert_eq!(apply(&["/b", "/new"]), (true, None));
 }
 
