@@ -10,7 +10,8 @@ use crate::host::{BrickUsage, Host, ProcessUsage};
 use crate::model::{Counts, ReplicationState, VolumeName, daemon_port};
 use crate::store::{Store, View};
 use crate::supervise::{
-    BrickKey, BrickWorker, DiskReads, Running, Supervisor, daemons_of, swapped_with, task_of,
+    BrickKey, BrickWorker, DiskReads, Running, Supervisor, daemons_of, disk_of, swapped_with,
+    task_of,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -227,10 +228,10 @@ impl Sampler {
             else {
                 continue;
             };
+            let disk = disk_of(volume, brick);
             let (host, volume, own) = (self.host.clone(), volume.clone(), brick.clone());
             let read = async move { swapped_with(&*host, &volume, &own).await.ok()? };
-            let other =
-                self.note_reads.within((&brick.path, brick.resets), ANSWER_TIMEOUT, read).await;
+            let other = self.note_reads.within(disk, ANSWER_TIMEOUT, read).await;
             found.extend(other.flatten().map(|other| (key.clone(), other)));
         }
         found

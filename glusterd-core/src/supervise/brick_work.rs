@@ -9,8 +9,8 @@ use super::process_client::ProcessCall;
 use super::process_memory;
 use super::record::{BrickKey, BrickRecord, Running, State, bricks_of};
 use super::supervisor::Supervisor;
-use crate::host::{OperatorEvent, VolumeIdCheck};
-use crate::model::{Brick, Kind, SnapshotOf, Volume, VolumeName};
+use crate::host::OperatorEvent;
+use crate::model::{Brick, Volume, VolumeName};
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
 use crate::rpc::client::CallError;
@@ -18,8 +18,6 @@ use crate::store::View;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Said of a brick that no start can help; answers with these words are shown.
-pub const LOST_DISK: &str = "its disk was lost";
 const TERMINATE_BOUND: Duration = Duration::from_secs(10);
 /// The process loads a graph before it answers.
 const ATTACH_BOUND: Duration = Duration::from_secs(30);
@@ -121,7 +119,7 @@ impl Supervisor {
                 self.let_writers_go(volume, brick, &running).await;
                 running
             }
-            (None, Some(why)) => return Err(format!("{why}. {}", lost_disk(volume, brick))),
+            (None, Some(why)) => return Err(why.clone()),
             (None, None) => {
                 self.first_quorum.refuse_unconfirmed(&*self.host, view, volume).await?;
                 self.refuse_replaced(volume, brick).await?;
@@ -354,33 +352,6 @@ impl Supervisor {
             None => Ok(()),
         }
     }
-}
-
-/// What to do where a brick's folder, its mark or its mount is gone.
-pub fn lost_disk(volume: &Volume, brick: &Brick) -> String {
-    let (name, spec) = (&volume.name, brick.spec());
-    if let Some(SnapshotOf { snapshot, .. }) = &volume.snapshot {
-        return format!("If {LOST_DISK}, the snapshot is: gluster snapshot delete {snapshot}");
-    }
-    let instead = match (&brick.mount, volume.layout.kind) {
-        (None, _) => {
-            return format!(
-                "If its file system is not mounted, mount it and start the volume with `force' again. If \
-                 {LOST_DISK}, give the brick an empty one: gluster volume reset-brick {name} {spec} start, then \
-                 gluster volume reset-brick {name} {spec} {spec} commit"
-            );
-        }
-        (Some(_), Kind::Distribute) => format!(
-            "gluster volume add-brick {name} HOST:/PATH, then gluster volume remove-brick {name} {spec} force"
-        ),
-        (Some(_), _) => {
-            format!("gluster volume replace-brick {name} {spec} HOST:/PATH commit force")
-        }
-    };
-    format!(
-        "The brick came out of a snapshot, and its file system is mounted by glusterd. If the disk is back, \
-         start the volume with `force' again. If {LOST_DISK}, put a brick on another disk in its place: {instead}"
-    )
 }
 
 /// Still running as far as we know, unless it was seen to end meanwhile.

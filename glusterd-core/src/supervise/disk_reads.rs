@@ -2,6 +2,7 @@
 //!
 //! Such a read keeps its thread, so no further one is begun for the same brick until it has ended.
 
+use crate::model::{Brick, Volume};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::time::Duration;
@@ -11,19 +12,23 @@ use tokio::time::timeout;
 /// A disk that has spun down answers within this time.
 pub const DISK_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The reads that are overdue, by the paths of their bricks and how often these were given another disk.
+/// The reads that are overdue, by a name for the disk.
 #[derive(Debug, Default)]
-pub struct DiskReads(Mutex<HashMap<(String, u64), AbortHandle>>);
+pub struct DiskReads(Mutex<HashMap<String, AbortHandle>>);
+
+/// Another one after a forced start or `reset-brick`: a disk may have been mounted in the place of one that never answers.
+pub fn disk_of(volume: &Volume, brick: &Brick) -> String {
+    format!("{} {} {}", volume.id, volume.epoch_of(brick), brick.path)
+}
 
 impl DiskReads {
     /// `None`: `read` has not ended within `bound`, or an earlier one has not yet.
     pub async fn within<T: Send + 'static>(
         &self,
-        (path, resets): (&str, u64),
+        disk: String,
         bound: Duration,
         read: impl Future<Output = T> + Send + 'static,
     ) -> Option<T> {
-        let disk = (path.to_owned(), resets);
         self.0.lock().retain(|_, overdue| !overdue.is_finished());
         if self.0.lock().contains_key(&disk) {
             return None;
@@ -45,12 +50,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_disk_is_not_read_again_while_a_read_of_it_is_overdue() {
         let (reads, (answer, answered)) = (DiskReads::default(), oneshot::channel::<()>());
-        let quick = async |disk| reads.within(disk, DISK_TIMEOUT, async { 1 }).await;
-        assert_eq!(reads.within(("/a", 0), DISK_TIMEOUT, answered).await, None);
-        assert_eq!(quick(("/a", 0)).await, None);
-        assert_eq!((quick(("/b", 0)).await, quick(("/a", 1)).await), (Some(1), Some(1)));
+        let quick = async |disk: &str| reads.within(disk.into(), DISK_TIMEOUT, async { 1 }).await;
+        assert_eq!(reads.within("/a".into(), DISK_TIMEOUT, answered).await, None);
+        assert_eq!(quick("/a").await, None);
+        assert_eq!(quick("/b").await, Some(1));
         drop(answer);
         tokio::time::sleep(DISK_TIMEOUT).await;
-        assert_eq!(quick(("/a", 0)).await, Some(1));
+        assert_eq!(quick("/a").await, Some(1));
     }
 }

@@ -3,7 +3,7 @@
 //! A volume's are mounted for as long as it exists, a snapshot's while it is active. Nothing is noted: what is
 //! mounted already is found so, after a restart and after a reboot alike.
 
-use super::brick_work::lost_disk;
+use super::lost_disk::lost_disk;
 use super::record::BrickKey;
 use super::supervisor::Supervisor;
 use crate::host::{Dirs, VOLUME_ID, driver_of};

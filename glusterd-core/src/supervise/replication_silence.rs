@@ -6,6 +6,7 @@
 //! Facts: `changelogs/htime/HTIME.*` of a brick lists its changelogs, each name ending with a zero; those without
 //! changes are called `changelog` (features/changelog, v10.3).
 
+use super::disk_reads::disk_of;
 use super::replication::LocalSession;
 use super::session_trouble::SessionTrouble;
 use super::supervisor::Supervisor;
@@ -69,7 +70,10 @@ impl Supervisor {
             return false;
         }
         let read = end_of_list(self.host.clone(), brick.path.clone());
-        let end = self.disk_reads.within((&brick.path, brick.resets), BOUND, read).await;
+        let end = self
+            .disk_reads
+            .within(format!("changes of {}", disk_of(local.volume, brick)), BOUND, read)
+            .await;
         end.flatten().is_some_and(|end| has_unfetched(&end, report.last_synced))
     }
 }

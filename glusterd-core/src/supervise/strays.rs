@@ -231,7 +231,7 @@ impl Supervisor {
     async fn read_mark(&self, path: &str) -> Option<Option<VolumeId>> {
         let (host, folder) = (self.host.clone(), path.to_owned());
         let read = async move { host.xattr(&folder, VOLUME_ID).await.ok() };
-        let marked = self.disk_reads.within((path, 0), DISK_TIMEOUT, read).await?;
+        let marked = self.disk_reads.within(path.to_owned(), DISK_TIMEOUT, read).await?;
         Some(marked.and_then(|id| uuid::Uuid::from_slice(&id).ok()).map(VolumeId))
     }
 

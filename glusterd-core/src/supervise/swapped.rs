@@ -3,11 +3,13 @@
 //! All bricks of a volume carry the same id, so GlusterFS serves two disks that are mounted in each other's place, as happens with
 //! `/dev/sdX` in `/etc/fstab`. Clients then read files twice, or put wrong fragments together. See docs/decisions/0137.
 
-use super::disk_reads::DISK_TIMEOUT;
+use super::disk_reads::{DISK_TIMEOUT, disk_of};
 use super::folder_history::FolderHistory;
+use super::lost_disk::lost_disk;
 use super::supervisor::Supervisor;
 use crate::host::{BRICK_ID_BYTES_MAX, BRICK_ID_FILE, Host, NotedBrick, VolumeIdCheck, reason};
-use crate::model::{Brick, Kind, Volume, VolumeId};
+use crate::model::{Brick, Kind, Volume};
+use crate::store::View;
 use std::io;
 use std::sync::Arc;
 
@@ -75,17 +77,30 @@ pub async fn swapped_with(
 }
 
 impl Supervisor {
-    /// The mark counts as missing if the disk does not answer. The note is read as well, since a start reads it next.
-    pub(super) async fn check_mark(&self, brick: &Brick, mark: VolumeId) -> VolumeIdCheck {
-        let (host, path, note) = (self.host.clone(), brick.path.clone(), brick_id_file(brick));
+    /// Why the brick cannot be started now, if its folder lacks the mark or does not answer. The note is read as well, since a start reads it next.
+    ///
+    /// # Errors
+    /// The folder has another mark.
+    pub(super) async fn check_mark(
+        &self,
+        view: &View,
+        volume: &Volume,
+        brick: &Brick,
+    ) -> Result<Option<String>, String> {
+        let (host, path, note, mark) =
+            (self.host.clone(), brick.path.clone(), brick_id_file(brick), view.mark_of(volume));
         let read = async move {
             host.text_of(&note, BRICK_ID_BYTES_MAX).await;
             host.check_volume_id(&path, mark.0.as_bytes()).await
         };
-        let check = self.disk_reads.within((&brick.path, brick.resets), DISK_TIMEOUT, read).await;
-        check.unwrap_or_else(|| {
-            VolumeIdCheck::Missing(format!("The disk of brick {} does not answer", brick.path))
-        })
+        match self.disk_reads.within(disk_of(volume, brick), DISK_TIMEOUT, read).await {
+            Some(VolumeIdCheck::Ours) => Ok(None),
+            Some(VolumeIdCheck::Missing(why)) => {
+                Ok(Some(format!("{why}. {}", lost_disk(volume, brick))))
+            }
+            Some(VolumeIdCheck::Other(why)) => Err(why),
+            None => Ok(Some(format!("The disk of brick {} does not answer", brick.path))),
+        }
     }
 
     /// # Errors
