@@ -127,14 +127,23 @@ impl Supervisor {
 
     /// TERM, and KILL if that does not help.
     pub(super) async fn end_process(&self, target: &ProcessRef) -> Result<(), String> {
+        self.end_process_within(target, STOP_BOUND).await
+    }
+
+    /// The same for a process that keeps no data, and has only `bound` to end.
+    pub(super) async fn end_process_within(
+        &self,
+        target: &ProcessRef,
+        bound: Duration,
+    ) -> Result<(), String> {
         let text = |err: std::io::Error| format!("process {}: {err}", target.pid);
         if !self.host.signal(target, Signal::Term).await.map_err(text)? {
             return Ok(());
         }
-        if self.host.exited(target, Some(STOP_BOUND)).await {
+        if self.host.exited(target, Some(bound)).await {
             return Ok(());
         }
-        tracing::error!(pid = target.pid, "does not end on TERM within {STOP_BOUND:?}, killing it");
+        tracing::error!(pid = target.pid, "does not end on TERM within {bound:?}, killing it");
         self.host.signal(target, Signal::Kill).await.map_err(text)?;
         match self.host.exited(target, Some(KILL_BOUND)).await {
             true => Ok(()),

@@ -14,6 +14,10 @@ use crate::model::VolumeName;
 use crate::store::View;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// The commands of all volumes wait meanwhile. Stock's daemon kills a service after a tenth of a second.
+pub(super) const END_BOUND: Duration = Duration::from_secs(3);
 
 /// A volfile of a daemon that serves a thousand volumes is a few MiB.
 pub const VOLFILE_BYTES_MAX: u64 = 64 << 20;
@@ -236,7 +240,7 @@ impl Supervisor {
         }
         let dirs = self.host.dirs();
         if let Some(running) = running {
-            self.end_process(&running.reference()).await?;
+            self.end_process_within(&running.reference(), END_BOUND).await?;
             self.ports.purge(&format!("{}-{}", service.kind.name, key(service).1), running.port);
             self.unlink(&service.socket(dirs, view.me)).await;
         }

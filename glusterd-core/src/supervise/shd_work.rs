@@ -5,11 +5,11 @@ use super::notices::HEALER;
 use super::process_client::ProcessCall;
 use super::record::{Running, State};
 use super::service::topology;
-use super::service_work::VOLFILE_BYTES_MAX;
+use super::service_work::{END_BOUND, VOLFILE_BYTES_MAX};
 use super::serving::Failure;
 use super::shd::{self, ShdMove, ShdRecord};
 use super::supervisor::Supervisor;
-use crate::host::{OperatorEvent, ProcessRef, Signal};
+use crate::host::{OperatorEvent, ProcessRef};
 use crate::model::VolumeName;
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
@@ -54,7 +54,7 @@ impl Supervisor {
             if is_call
                 && begun.elapsed() >= CALL_BOUND
                 && !is_renewed
-                && self.kill_shd().await.is_ok()
+                && self.stop_shd().await.is_ok()
             {
                 (moves, is_renewed) = (decide(), true);
                 continue;
@@ -184,15 +184,6 @@ impl Supervisor {
         Ok(())
     }
 
-    /// One that hangs would not end on TERM before the command has given up.
-    async fn kill_shd(&self) -> Result<(), String> {
-        if let Some(running) = self.running_shd() {
-            let killed = self.host.signal(&running.reference(), Signal::Kill).await;
-            killed.map_err(|error| error.to_string())?;
-        }
-        self.stop_shd().await
-    }
-
     async fn stop_shd(&self) -> Result<(), String> {
         let Some(running) = self.running_shd() else { return Ok(()) };
         let served: Vec<VolumeName> = match self.shd.lock().as_mut() {
@@ -202,7 +193,7 @@ impl Supervisor {
             }
             None => Vec::new(),
         };
-        self.end_process(&running.reference()).await?;
+        self.end_process_within(&running.reference(), END_BOUND).await?;
         for name in served {
             self.unlink(&self.host.dirs().shd_pid_file(&name)).await;
         }
