@@ -162,6 +162,7 @@ impl LocalNode {
                 let for_sender = asked.addresses.get(host).map_or(&[][..], Vec::as_slice);
                 in_doubt.insert(host, !self.is_surely_me(host, for_sender).await);
             }
+            self.supervisor.finish_stop(path).await.map_err(Refusal::staged)?;
             let brick = PrepareBrick {
                 volume: asked.volume.clone(),
                 host: host.clone(),

@@ -25,6 +25,12 @@ fn next_retry(before: Option<&BrickRetry>, why: &str, now: Instant) -> BrickRetr
     BrickRetry { failures, again: now + pause, why: why.to_owned() }
 }
 
+impl BrickRecord {
+    pub(super) fn retry_later(&mut self, why: &str) {
+        self.retry = Some(next_retry(None, why, Instant::now()));
+    }
+}
+
 fn is_due(record: &BrickRecord, now: Instant) -> bool {
     record.state == State::Dead && record.retry.as_ref().is_some_and(|retry| retry.again <= now)
 }

@@ -107,11 +107,8 @@ impl Supervisor {
         brick: &Brick,
         key: &BrickKey,
     ) -> Result<(), String> {
-        let unmarked = match self.check_mark(brick, view.mark_of(volume)).await {
-            VolumeIdCheck::Ours => None,
-            VolumeIdCheck::Missing(why) => Some(why),
-            VolumeIdCheck::Other(why) => return Err(why),
-        };
+        self.finish_stop(&brick.path).await?;
+        let unmarked = self.check_mark(view, volume, brick).await?;
         let pid_file = self.host.dirs().brick_pid_file(volume, brick);
         let running = match (self.running_brick(volume, brick).await, &unmarked) {
             // It serves its clients whether or not its folder can be read at this moment.
@@ -232,14 +229,18 @@ impl Supervisor {
             };
             self.ports.purge(&key.path, running.port);
             let outcome = self.end_brick(view, key, running, others).await;
-            if outcome.is_err() {
+            if let Err(why) = &outcome {
                 self.notify_of_brick(OperatorEvent::BrickStopFailed, key, &record.host);
-                if let Some(record) = self.bricks.lock().get_mut(key) {
-                    record.state = record_after_failed_stop(&record.state, running);
+                match running.is_multiplexing {
+                    true => self.note_unanswered_stop(key, running, &record.pid_file, why),
+                    false => self.change_brick(key, |it| {
+                        it.state = record_after_failed_stop(&it.state, running)
+                    }),
                 }
                 return outcome;
             }
         } else {
+            self.finish_stop(&key.path).await?;
             // Somebody may have started it by hand.
             self.end_unrecorded(view, key).await?;
             self.change_brick(key, |record| record.state = State::Stopped);

@@ -89,6 +89,8 @@ pub struct Supervisor {
     pub(super) first_quorum: FirstQuorum,
     pub(super) signers: Mutex<HashMap<Running, SignerRecord>>,
     pub(super) disk_reads: DiskReads,
+    /// The process and the pid file of each such brick, by its path.
+    pub(super) unanswered_stops: Mutex<HashMap<String, (Running, String)>>,
     pub(super) launching: Semaphore,
     pub(super) launching_ports: Mutex<BTreeSet<u16>>,
     /// Held while a brick looks for a process to share.
@@ -130,6 +132,7 @@ impl Supervisor {
             first_quorum: FirstQuorum::default(),
             signers: Mutex::default(),
             disk_reads: DiskReads::default(),
+            unanswered_stops: Mutex::default(),
             launching: Semaphore::new(LAUNCHES_MAX),
             launching_ports: Mutex::default(),
             multiplexing: tokio::sync::Mutex::default(),

@@ -116,6 +116,20 @@ fn with_shared_process(volumes: &[&str]) -> Field {
     field
 }
 
+/// The process stops it when it goes on, and lives on for the other volume.
+#[test]
+fn a_brick_comes_up_that_was_stopped_and_started_while_its_process_was_frozen() {
+    let field = with_shared_process(&["other", "v"]);
+    let node = field.node(3);
+    assert_eq!(node.sh("pkill -STOP -x glusterfsd").exit, 0);
+    field.must(1, "volume stop v");
+    field.must(1, "volume start v force");
+    assert_eq!(node.sh("pkill -CONT -x glusterfsd").exit, 0);
+    field.mount("v");
+    assert_eq!(field.client.sh("echo x > /mnt/m/file").exit, 0);
+    node.until("it has the file", SETTLE, |it| it.sh("cat /srv/b/v/file").out == "x\n");
+}
+
 #[test]
 fn a_shared_process_that_does_not_answer_is_not_killed_for_one_brick() {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);
