@@ -3,6 +3,7 @@
 //! A process of GlusterFS 11 keeps pointers into the brick that has loaded a volfile last. If that brick leaves, the process crashes at the next
 //! change of any of its bricks. Facts: xlators/protocol/server/src/server.c, `server_reconfigure` (v11.1); GlusterFS's issue 3600.
 
+use super::disk_reads::disk_of;
 use super::record::{BrickKey, Running};
 use super::service::has_bitrot;
 use super::supervisor::Supervisor;
@@ -14,6 +15,9 @@ use std::io;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
+/// Of the bricks that stay, and the time that each has.
+const DISKS_TRIED_MAX: usize = 4;
+const DISK_LOOK_TIMEOUT: Duration = Duration::from_secs(3);
 /// For a process to ask for its volfiles, of which it may have hundreds.
 const FETCH_BOUND: Duration = Duration::from_secs(5);
 const LOOK: Duration = Duration::from_millis(20);
@@ -124,6 +128,22 @@ impl Supervisor {
         carried
     }
 
+    /// A process that loads the volfile of a brick whose disk hangs serves none of its bricks after a while.
+    async fn first_that_answers<'v>(
+        &self,
+        bricks: &[(&'v Volume, &'v Brick)],
+    ) -> Option<(&'v Volume, &'v Brick)> {
+        for (volume, brick) in bricks.iter().take(DISKS_TRIED_MAX) {
+            let (host, path) = (self.host.clone(), brick.path.clone());
+            let look = async move { drop(host.brick_usage(&path, 1).await) };
+            let disk = format!("usage of {}", disk_of(volume, brick));
+            if self.disk_reads.within(disk, DISK_LOOK_TIMEOUT, look).await.is_some() {
+                return Some((volume, brick));
+            }
+        }
+        None
+    }
+
     /// One without bitrot detection if there is one: loading a volfile can cost a process a signer. `None` too if that would change what
     /// the process applies to the other volumes.
     async fn staying_brick<'v>(
@@ -133,7 +153,8 @@ impl Supervisor {
     ) -> Option<(&'v Volume, &'v Brick)> {
         let (mut staying, blocked) = (self.carried_bricks(view, process).await, view.blocked());
         staying.retain(|(volume, _)| volume.is_started() && !blocked.contains(&volume.name));
-        let chosen = *staying.iter().min_by_key(|(volume, _)| has_bitrot(volume))?;
+        staying.sort_by_key(|(volume, _)| has_bitrot(volume));
+        let chosen = self.first_that_answers(&staying).await?;
         let apart: Vec<&str> = staying
             .iter()
             .flat_map(|(volume, _)| process_options_apart(volume, chosen.0))

@@ -130,6 +130,18 @@ fn a_brick_comes_up_that_was_stopped_and_started_while_its_process_was_frozen() 
     node.until("it has the file", SETTLE, |it| it.sh("cat /srv/b/v/file").out == "x\n");
 }
 
+/// On 11 a brick that stays loads its volfile before another one leaves the process.
+#[test]
+fn a_brick_leaves_a_process_beside_one_whose_disk_hangs() {
+    let field = with_shared_process(&["a", "other", "v"]);
+    let node = field.node(3);
+    assert_eq!(node.sh(HANG).exit, 0);
+    field.must(1, "volume stop v");
+    field.must(1, "volume start v");
+    node.until("it is back", SETTLE, |it| is_online(it, "v node3:/srv/b/v"));
+    assert_ne!(node.sh("grep 'TERMINATE: no answer' /var/log/glusterfs/glusterd.log").exit, 0);
+}
+
 #[test]
 fn a_shared_process_that_does_not_answer_is_not_killed_for_one_brick() {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);
