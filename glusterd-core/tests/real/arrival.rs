@@ -248,7 +248,8 @@ fn a_mount_that_loses_its_daemon_at_the_exchange_is_named() {
     NODES.iter().for_each(|node| field.node(*node).end("TERM"));
     field.each(&NODES, |node| field.start(node));
     field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
-    field.must(1, "volume add-brick d node3:/srv/b/d");
+    // Without force it is refused for this mount too.
+    field.must(1, "volume add-brick d node3:/srv/b/d force");
     let refused = field.gluster(1, "volume rebalance d start");
     assert!(refused.exit != 0 && refused.err.contains("/mnt/m on node2"), "{refused:?}");
     let is_named = |field: &Field| field.node(3).sh("glusterd health 2>&1").out.contains("/mnt/m");
