@@ -126,8 +126,12 @@ fn a_brick_comes_up_that_was_stopped_and_started_while_its_process_was_frozen() 
     field.must(1, "volume start v force");
     assert_eq!(node.sh("pkill -CONT -x glusterfsd").exit, 0);
     field.mount("v");
-    assert_eq!(field.client.sh("echo x > /mnt/m/file").exit, 0);
-    node.until("it has the file", SETTLE, |it| it.sh("cat /srv/b/v/file").out == "x\n");
+    // What it has missed may wait for the next round of healing, so each look is at a new file.
+    node.until("it gets what is written", SETTLE, |it| {
+        let name =
+            field.client.sh("cd /mnt/m && name=$(mktemp -p .) && echo x > $name && echo $name").out;
+        !name.is_empty() && it.sh(&format!("cd /srv/b/v && cat {name}")).out == "x\n"
+    });
 }
 
 /// On 11 a brick that stays loads its volfile before another one leaves the process.
