@@ -206,12 +206,16 @@ async fn without_server(cx: &PlanContext<'_>, volume: &Volume) -> Option<String>
     lasting(cx, volume, CONNECT_TIME, unserved).await
 }
 
-/// The addresses that `find` names last, if it names some for all of `time`. It gets the mounts at the bricks, and whom the daemons serve.
+/// Gets the mounts at the bricks, and whom the daemons serve.
+type FindUnserved =
+    for<'a> fn(&'a BTreeMap<NodeId, MountsByBrick>, &BTreeSet<String>) -> Vec<&'a str>;
+
+/// The addresses that `find` names last, if it names some for all of `time`.
 async fn lasting(
     cx: &PlanContext<'_>,
     volume: &Volume,
     time: Duration,
-    find: for<'a> fn(&'a BTreeMap<NodeId, MountsByBrick>, &BTreeSet<String>) -> Vec<&'a str>,
+    find: FindUnserved,
 ) -> Option<String> {
     let (mut nodes, begun) = (holders(cx.view, volume), Instant::now());
     loop {
@@ -338,13 +342,17 @@ mod tests {
         assert_eq!(missed.as_ref().map(|it| (&*it.first_brick.path, &it.machines[..])), want);
     }
 
+    /// A letter for each machine.
+    fn check_unserved(find: FindUnserved, at_bricks: [&str; 2], served: &str, want: &[&str]) {
+        let set = |letters: &str| letters.chars().map(String::from).collect();
+        let bricks = ["/0", "/1"].map(String::from).into_iter().zip(at_bricks.map(set));
+        assert_eq!(find(&[(ME, bricks.collect())].into(), &set(served)), want);
+    }
+
     #[test]
     fn machines_are_without_a_server_only_if_the_daemons_have_fewer() {
-        let check = |at_bricks: [&str; 2], served: &str, want: &[&str]| {
-            let set = |letters: &str| letters.chars().map(String::from).collect();
-            let bricks = ["/0", "/1"].map(String::from).into_iter().zip(at_bricks.map(set));
-            assert_eq!(unserved(&[(ME, bricks.collect())].into(), &set(served)), want);
-        };
+        let check =
+            |at_bricks, served, want: &[&str]| check_unserved(unserved, at_bricks, served, want);
         check(["ab", "ab"], "ab", &[]);
         check(["a", "ab"], "a", &["b"]);
         check(["ab", "cd"], "ef", &[]);
@@ -353,10 +361,8 @@ mod tests {
 
     #[test]
     fn in_a_whole_pool_only_addresses_count_that_bricks_and_daemons_see_alike() {
-        let check = |at_bricks: [&str; 2], served: &str, want: &[&str]| {
-            let set = |letters: &str| letters.chars().map(String::from).collect();
-            let bricks = ["/0", "/1"].map(String::from).into_iter().zip(at_bricks.map(set));
-            assert_eq!(surely_unserved(&[(ME, bricks.collect())].into(), &set(served)), want);
+        let check = |at_bricks, served, want: &[&str]| {
+            check_unserved(surely_unserved, at_bricks, served, want)
         };
         check(["ab", "ab"], "a", &["b"]);
         check(["", "a"], "", &["a"]);
