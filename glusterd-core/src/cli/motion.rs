@@ -85,6 +85,9 @@ async fn refuse_unblamed(
         let roots = cx.ask_each(looks.collect()).await;
         let noted: Vec<Vec<String>> =
             roots.into_iter().filter_map(|(_, root)| root.ok()?.empty).collect();
+        if let Some(brick) = new.first().filter(|_| noted.is_empty()) {
+            tracing::warn!(brick = %brick.spec(), "no other copy says whether it has noted this one as empty");
+        }
         let is_noted = |brick: &&Brick| noted.iter().any(|ids| ids.contains(&brick.id));
         noted.is_empty() || new.iter().all(is_noted)
     };
