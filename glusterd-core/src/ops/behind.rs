@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// A daemon that has started, or has seen the service come back, has a session sooner.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(4);
-/// A daemon that has started follows the pool, or is held, within this time.
+/// For a daemon that has just started to compare its files. One that takes longer counts as held.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(12);
 const PAUSE: Duration = Duration::from_millis(200);
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-/// A disk that has spun down answers within this time.
+/// Long enough, by a guess, for a disk that has spun down.
 pub const DISK_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The reads that are overdue, by a name for the disk.

@@ -667,7 +667,7 @@ fn copies_come_and_go_when_mounts_have_followed_a_floating_address() {
     writer.end(&field.client);
 }
 
-/// The daemon's end of the connection looks as before. Stock's daemon adds the copy at once, and the mount leaves it without what it writes.
+/// The daemon's end of the connection looks as before. The mount would leave a new copy without what it writes.
 #[test]
 fn a_copy_waits_for_a_mount_whose_connection_a_firewall_has_cut() {
     let field = with_mounted("volume create v replica 2 node{1,2}:/srv/b/v force");
