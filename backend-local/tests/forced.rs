@@ -267,3 +267,38 @@ async fn not_everything_can_be_forced() {
     refused(&config, unsupported, "never had other nodes").await;
     pool.end().await;
 }
+
+/// The first of two nodes would be the only master. If it is away, the other one has to be.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_leaves_beside_a_dead_master_does_not_take_the_quorum_along() {
+    for (dead, remover) in [(1, 2), (2, 1)] {
+        let mut pool = Pool::start(3).await;
+        masters(pool.membership(1), 3).await;
+        put(&pool.handle(1), "before").await;
+        pool.stop(dead).await;
+        put(&pool.handle(remover), "without-one").await;
+        pool.membership(remover).remove("n3").await.unwrap();
+        pool.stop(3).await;
+        put(&pool.handle(remover), "alone").await;
+        pool.open(dead).await;
+        pool.agree("alone").await;
+        pool.end().await;
+    }
+}
+
+/// With its vote the first node would need it for every change.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_the_leader_cannot_call_gets_no_vote() {
+    let mut pool = Pool::start(2).await;
+    pool.stop(2).await;
+    let closed = LocalConfig { address: format!("127.1.2.99:{}", pool.port), ..pool.config(3) };
+    let third = opened(&closed).await;
+    invited(pool.membership(1), &third, 3).await;
+    for turn in 0..20 {
+        put(&pool.handle(1), &format!("turn{turn}")).await;
+        tokio::time::sleep(Duration::from_millis(250)).await;
+    }
+    masters(pool.membership(1), 1).await;
+    third.shut_down().await;
+    pool.end().await;
+}

@@ -13,6 +13,7 @@ use coord_api::{
     Space, SpaceKind, Txn, WatchEvent, WatchOpts,
 };
 use futures_util::StreamExt;
+use openraft::ChangeMembers;
 use parking_lot::Mutex;
 use replicated_state::StoreHandle;
 use std::collections::{HashMap, HashSet};
@@ -233,6 +234,20 @@ async fn a_cut_leader_is_replaced_and_knows_it() {
     cluster.stop().await;
 }
 
+/// The switchboard tells of no lost contact, as with a machine that is frozen.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_vote_is_taken_that_the_majority_needs() {
+    let mut cluster = TestCluster::start(3).await;
+    let leader = cluster.leader_among(&[0, 1, 2]).await;
+    let (away, needed) = ((leader + 1) % 3, cluster.nodes[(leader + 2) % 3].identity.node);
+    cluster.cut(away);
+    let refused = tokio::time::timeout(SOON, cluster.nodes[leader].retire(needed)).await.unwrap();
+    assert!(refused.unwrap_err().to_string().contains("do not answer"));
+    put(&cluster.handle(leader), "k", "still").await;
+    cluster.heal();
+    cluster.stop().await;
+}
+
 /// Who asked for a change of the voters goes away between its two steps.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_abandoned_change_of_voters_is_finished() {
@@ -241,7 +256,8 @@ async fn an_abandoned_change_of_voters_is_finished() {
     let (stays, goes) = ((leader + 1) % 3, cluster.nodes[(leader + 2) % 3].identity.node);
     // Without this member the first step cannot be committed.
     cluster.cut(stays);
-    let retiring = cluster.nodes[leader].retire(goes);
+    let retiring =
+        cluster.nodes[leader].change_members(ChangeMembers::RemoveVoters([goes].into()), true);
     tokio::time::timeout(Duration::from_millis(500), retiring).await.unwrap_err();
     cluster.heal();
     let deadline = Instant::now() + SOON;

@@ -25,6 +25,7 @@ use crate::transport::{DialError, StoreConnection};
 use bytes::Bytes;
 use coord_api::{ClusterId, Error, ErrorKind, Op, Result, SpaceKind};
 use replicated_state::command::StoreCommand;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -176,10 +177,15 @@ async fn preview(config: &LocalConfig, stopped: &StoppedStore) -> Result<ForcedS
     let MastersReached { reached, voting, elsewhere } =
         reach_masters(config, stopped, &voters).await?;
     // With this one they would be a majority, which only has to be started.
-    if voted && doubt.is_none() && (voting + 1) * 2 > voters.len() && voters.len() > 1 {
+    let is_majority = |set: &BTreeSet<u64>| {
+        set.iter().filter(|id| **id == me || voting.contains(id)).count() * 2 > set.len()
+    };
+    // In the middle of a change of the masters both the former and the new ones need one.
+    let has_quorum = members.get_joint_config().iter().all(is_majority);
+    if voted && doubt.is_none() && has_quorum && voters.len() > 1 {
         let text = format!(
             "{} of {} masters are within reach with this one, which is a majority: start glusterd",
-            voting + 1,
+            voting.len() + 1,
             voters.len()
         );
         return Err(Error::none(ErrorKind::PermissionDenied).because(text));
@@ -212,8 +218,8 @@ async fn preview(config: &LocalConfig, stopped: &StoppedStore) -> Result<ForcedS
 struct MastersReached {
     /// Addresses of those that answer.
     reached: Vec<String>,
-    /// How many of them vote.
-    voting: usize,
+    /// The ids of those of them that vote.
+    voting: BTreeSet<u64>,
     /// Names of those that have another store by now, or whose address another machine has.
     elsewhere: Vec<String>,
 }
@@ -249,7 +255,7 @@ async fn reach_masters(
             Ok(StoreResponse::Peer(PeerResponse::Report(report))) => report.copied,
             _ => false,
         };
-        found.voting += usize::from(!is_copied);
+        found.voting.extend((!is_copied).then_some(*id));
         found.reached.push(member.address.clone());
     }
     Ok(found)

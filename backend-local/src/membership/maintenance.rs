@@ -20,7 +20,7 @@ use coord_api::{
 };
 use futures_util::StreamExt;
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -162,7 +162,10 @@ impl Maintenance {
             self.c.txn(Txn::new().delete(&own_key("lost", self.name())?)).await?;
         }
         let masters = choose_masters(&nodes, &current, &lost, &chosen);
-        self.mark_lost_master(&nodes, &masters, &lost).await?;
+        if self.mark_lost_master(&nodes, &masters, &lost).await? {
+            // The mark begins the next round, which chooses anew.
+            return Ok(());
+        }
         self.retire_former_authority(&nodes).await?;
         let is_among = |names: &[String]| names.iter().any(|name| name == self.name());
         if is_among(&masters) {
@@ -176,7 +179,7 @@ impl Maintenance {
         } else {
             *self.store.data_problem.lock() = None;
         }
-        self.retire_surplus_master(&masters).await
+        self.retire_surplus_master(&masters, &lost).await
     }
 
     /// The store's own records of one kind, in the order in which they were created.
@@ -310,24 +313,32 @@ impl Maintenance {
     }
 
     /// The leader marks a master that has been away for too long, if there is another node for its place. A node that
-    /// comes back removes its mark itself.
+    /// comes back removes its mark itself. While the masters become fewer it does not wait: those that are up are the ones to stay.
+    /// Returns whether it has marked one.
     async fn mark_lost_master(
         &self,
         nodes: &[&str],
         masters: &[String],
         lost: &[&str],
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let is_spare = |name: &&str| !lost.contains(name) && !masters.iter().any(|m| m == name);
         let Some(node) = self.leader().filter(|_| nodes.iter().any(is_spare)) else {
             self.absent_since.lock().clear();
-            return Ok(());
+            return Ok(false);
         };
         let status = self.status();
         let limit = self.store.config.lost_after;
+        let chosen = Vec::from_iter(status.voters().filter(|it| masters.contains(&it.info.name)));
+        let is_shrinking = chosen.len() == masters.len() && status.voters().count() > masters.len();
+        let asked =
+            chosen.iter().filter(|it| is_shrinking && !lost.contains(&it.info.name.as_str()));
+        let asked: BTreeSet<u64> = asked.map(|it| it.node).collect();
+        let answering = node.answering(&asked, |_| false).await;
         let is_away =
             |name: &String| match status.members.iter().find(|member| member.info.name == *name) {
                 Some(MemberStatus { node: id, .. }) => {
-                    node.lost_contact(*id).is_some_and(|lost| lost.since.elapsed() > limit)
+                    asked.contains(id) && !answering.contains(id)
+                        || node.lost_contact(*id).is_some_and(|lost| lost.since.elapsed() > limit)
                 }
                 None => {
                     let mut absent = self.absent_since.lock();
@@ -338,28 +349,30 @@ impl Maintenance {
         let gone = masters
             .iter()
             .find(|name| **name != self.name() && !lost.contains(&name.as_str()) && is_away(name));
-        let Some(name) = gone else { return Ok(()) };
-        tracing::warn!(name, "a master has been away for too long: another node takes its place");
-        self.c.txn(Txn::new().put(&own_key("lost", name)?, "")).await.map(drop)
+        let Some(name) = gone else { return Ok(false) };
+        tracing::warn!(name, "a master is away: another node takes its place");
+        self.c.txn(Txn::new().put(&own_key("lost", name)?, "")).await.map(|_| true)
     }
 
     /// The leader takes the vote from one that should not have it, once all others have theirs.
-    async fn retire_surplus_master(&self, masters: &[String]) -> Result<()> {
+    async fn retire_surplus_master(&self, masters: &[String], lost: &[&str]) -> Result<()> {
         let Some(node) = self.leader() else { return Ok(()) };
         let status = self.status();
         let votes = |name: &String| status.voters().any(|master| master.info.name == *name);
         if masters.is_empty() || !masters.iter().all(votes) {
             return Ok(());
         }
-        let surplus = status.voters().find(|master| !masters.contains(&master.info.name));
-        match surplus {
-            Some(master) => {
-                node.retire(master.node).await?;
-                tracing::info!(name = %master.info.name, "is no master of the store any more");
-                Ok(())
-            }
-            None => Ok(()),
-        }
+        let surplus = Vec::from_iter(status.voters().filter(|it| !masters.contains(&it.info.name)));
+        // One that is away goes first, since those that are up may be needed for the majority until then.
+        let asked =
+            surplus.iter().filter(|it| surplus.len() > 1 && !lost.contains(&it.info.name.as_str()));
+        let there = node.answering(&asked.map(|it| it.node).collect(), |_| false).await;
+        let Some(master) = surplus.iter().min_by_key(|it| there.contains(&it.node)) else {
+            return Ok(());
+        };
+        node.retire(master.node).await?;
+        tracing::info!(name = %master.info.name, "is no master of the store any more");
+        Ok(())
     }
 }
 

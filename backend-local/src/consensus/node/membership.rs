@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 
 /// How long a change of the members may take.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long the removal of a voter waits until the others can do without it.
+const MAJORITY_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a removed leader waits for the outcome of a change: nobody may be left to tell it.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -149,27 +151,22 @@ impl RaftNode {
         self.alone.store(false, Ordering::SeqCst);
         self.raft.runtime_config().tick(true);
         let deadline = Instant::now() + CHANGE_TIMEOUT;
-        loop {
-            match self.raft.add_learner(id, member.clone(), voter).await {
-                Ok(_) => break,
-                Err(error) => self.pause_for_change(error, deadline).await?,
-            }
+        // One that asks again and again for a vote must not fill the log.
+        while known.is_none()
+            && let Err(error) = self.raft.add_learner(id, member.clone(), voter).await
+        {
+            self.pause_for_change(error, deadline).await?;
         }
         let is_replaced = |old: &&MemberStatus| {
             old.node != id && !member.name.is_empty() && old.info.name == member.name
         };
         let replaced: BTreeSet<u64> =
             before.iter().filter(is_replaced).map(|old| old.node).collect();
-        let mut changes = Vec::new();
-        if voter {
-            changes.push(ChangeMembers::AddVoterIds(BTreeSet::from([id])));
-        }
         if !replaced.is_empty() {
             tracing::info!(name = %member.name, new = id, old = ?replaced, "a member is replaced");
-            changes.push(ChangeMembers::RemoveVoters(replaced.clone()));
         }
-        if !changes.is_empty() {
-            self.change_members(ChangeMembers::Batch(changes), false).await?;
+        if voter || !replaced.is_empty() {
+            self.change_voters(voter.then_some(id), &replaced, false).await?;
         }
         self.forget_learners(&replaced).await
     }
@@ -178,7 +175,14 @@ impl RaftNode {
         let gone = BTreeSet::from([id]);
         let voters: BTreeSet<u64> = self.raft.voter_ids().collect();
         if voters.contains(&id) {
-            self.change_members(ChangeMembers::RemoveVoters(gone.clone()), false).await?;
+            // Meanwhile the leader takes the vote from masters that are away, if the pool needs fewer now.
+            let deadline = Instant::now() + MAJORITY_TIMEOUT;
+            while let Err(error) = self.change_voters(None, &gone, false).await {
+                if error.is_unknown() || left(deadline).is_zero() || !self.leads() {
+                    return Err(error);
+                }
+                tokio::time::sleep(LEADER_PAUSE).await;
+            }
         }
         self.forget_learners(&gone).await?;
         let me = self.identity.node;
@@ -195,9 +199,11 @@ impl RaftNode {
     }
 
     /// Takes the vote from a voter, which follows the others from then on. Only the leader can do this.
+    ///
+    /// # Errors
+    /// `Unavailable` if the voters that would be left have no majority within reach.
     pub async fn retire(&self, id: u64) -> Result<()> {
-        let ids = BTreeSet::from([id]);
-        self.change_members(ChangeMembers::RemoveVoters(ids), true).await
+        self.change_voters(None, &BTreeSet::from([id]), true).await
     }
 
     /// Removes those of these members that are left without a vote.
@@ -211,7 +217,7 @@ impl RaftNode {
         self.change_members(ChangeMembers::RemoveNodes(left), false).await
     }
 
-    pub(super) async fn change_members(
+    pub(in crate::consensus) async fn change_members(
         &self,
         change: ChangeMembers<u64, MemberInfo>,
         retain: bool,

@@ -15,6 +15,7 @@ mod peer_reports;
 mod raft_messages;
 mod requests;
 mod single_voter;
+mod voters;
 
 use crate::consensus::config::MemberConfig;
 use crate::consensus::directory::{StoreDirectory, StoreIdentity, random_id, storage_error};
@@ -63,6 +64,8 @@ pub struct RaftNode {
     alone: AtomicBool,
     /// Held for reading by each call that changes the members.
     changing_members: tokio::sync::RwLock<()>,
+    /// Held from the check of new voters until they are committed.
+    changing_voters: tokio::sync::Mutex<()>,
     health: watch::Sender<Health>,
     stopping: CancellationToken,
     /// The log's thread, which releases the directory when it ends.
@@ -151,6 +154,7 @@ impl RaftNode {
             leader_contact: Default::default(),
             alone: AtomicBool::new(false),
             changing_members: tokio::sync::RwLock::default(),
+            changing_voters: tokio::sync::Mutex::default(),
             health: watch::Sender::new(Health::Ok),
             stopping: CancellationToken::new(),
             log_thread: Mutex::new(Some(log_thread)),
