@@ -277,3 +277,26 @@ async fn the_master_of_two_takes_back_what_its_follower_has() {
     pool.agrees(&["old", "a", "b", "c"]).await;
     pool.stop(&[1, 2]).await;
 }
+
+/// The files keep their inodes then, so only a marker that was replaced since tells the backup.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_restarted_master_of_two_notices_a_backup_that_is_written_over_its_folder() {
+    let mut pool = Pool::start(2).await;
+    while !pool.folder(2).join("marker").exists() {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    pool.stop(&[1]).await;
+    pool.open(&[1]).await;
+    pool.agrees(&[]).await;
+    // Longer than the marker's period, so that no file changes while it is copied.
+    let rest = || tokio::time::sleep(Duration::from_secs(7));
+    rest().await;
+    run("cp", &["-a".into(), pool.folder(1), pool.saved(1)]);
+    put(&pool.handle(2), "new").await;
+    rest().await;
+    pool.stop(&[1]).await;
+    run("cp", &["-a".into(), pool.saved(1).join("."), pool.folder(1)]);
+    pool.open(&[1]).await;
+    pool.agrees(&["new"]).await;
+    pool.stop(&[1, 2]).await;
+}

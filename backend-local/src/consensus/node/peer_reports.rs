@@ -49,7 +49,9 @@ pub async fn keep_marker_fresh(node: Weak<RaftNode>) {
     let Some(mut applied) = node.upgrade().map(|node| node.applied.revision()) else { return };
     while applied.changed().await.is_ok() {
         let Some(node) = node.upgrade().filter(|node| !node.is_stopping()) else { return };
-        let renewed = if node.is_alone() { Ok(()) } else { node.voting.renew_marker().await };
+        // A sole voter with a follower needs it too: it asks that one only if its folder is a copy.
+        let has_others = node.members().len() > 1;
+        let renewed = if has_others { node.voting.renew_marker().await } else { Ok(()) };
         drop(node);
         if let Err(error) = renewed {
             tracing::debug!(%error, "replacing the marker of the store's folder");
