@@ -163,6 +163,7 @@ async fn open_directory(config: &LocalConfig) -> Result<StoreRoute> {
     finish_exchange(config).await?;
     let cluster_end = NextStore::for_dir(config.dir.clone());
     let Some(pool) = pool_elsewhere(config)? else {
+        forget_pool_without_store(config).await?;
         let (node, peers) = start_founder(config, &cluster_end).await?;
         return Ok(StoreRoute::Member { node, peers });
     };
@@ -206,6 +207,22 @@ async fn open_directory(config: &LocalConfig) -> Result<StoreRoute> {
     }
 }
 
+/// The only master has nobody from whom it could get its store back. It begins anew, as a node that has lost the whole directory.
+async fn forget_pool_without_store(config: &LocalConfig) -> Result<()> {
+    let directory = StoreDirectory::new(&config.dir);
+    let has_store = || directory.store().try_exists().map_err(storage_error);
+    if read_pool(config)?.is_none() || has_store()? {
+        return Ok(());
+    }
+    let _lock = directory.lock(config.lock_timeout).await?;
+    if has_store()? {
+        return Ok(());
+    }
+    directory.put_orphan_aside().map_err(storage_error)?;
+    tracing::warn!("this node was the only master, and its store is gone: it begins a new one");
+    exchange::clear(&config.dir).map_err(storage_error)
+}
+
 /// Puts the store in place that the directory was decided to have, if it was.
 ///
 /// # Errors
@@ -234,7 +251,6 @@ pub fn is_alone(config: &LocalConfig) -> Result<bool> {
 
 /// The directory's pool, if other nodes are needed to use it.
 fn pool_elsewhere(config: &LocalConfig) -> Result<Option<PoolFile>> {
-    let has_store = StoreDirectory::new(&config.dir).store().exists();
     let has_others = |pool: &PoolFile| pool.masters.iter().any(|at| *at != config.address);
-    Ok(read_pool(config)?.filter(|pool| !has_store || has_others(pool)))
+    Ok(read_pool(config)?.filter(has_others))
 }

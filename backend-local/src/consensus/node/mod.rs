@@ -370,10 +370,19 @@ fn with_remedy(error: Error, config: &MemberConfig) -> Error {
     }
     let store = StoreDirectory::new(&config.dir).store();
     let (why, store) = (error.detail.as_deref().unwrap_or_default(), store.display());
-    let from = if config.join { "the other nodes" } else { "its own files" };
+    let dir = config.dir.display();
+    let (from, then) = match config.join {
+        true => ("the other nodes", String::new()),
+        false => (
+            "its own files",
+            format!(
+                ". In a pool of two, also stop glusterd on the other node, move {dir} away there, and start it"
+            ),
+        ),
+    };
     let text = format!(
         "{why}. The way out: 'mv {store} {store}.damaged': glusterd then takes everything back from {from} by \
-         itself"
+         itself{then}"
     );
     Error { detail: None, ..error }.because(text)
 }
