@@ -68,8 +68,16 @@ pub async fn unfinished_forcing(settings: &Settings) -> Option<String> {
     if settings.coordinator.url.as_str() != "local:" || !Path::new(&unfinished).exists() {
         return None;
     }
-    // A store that cannot be read is not opened either, and says why.
-    if backend_local::is_sole_master(&stopped_store(settings)).await.ok()? {
+    let is_forced = match backend_local::is_sole_master(&stopped_store(settings)).await {
+        Err(error) if error.kind == coord_api::ErrorKind::Unavailable => {
+            return Some(format!(
+                "'{COMMAND}' or a restore may be at work on this node's store ({error}). Start glusterd again when that has ended"
+            ));
+        }
+        // A store that cannot be read is not opened either, and says why.
+        found => found.ok()?,
+    };
+    if is_forced {
         return Some(cut_off_restore(settings).await.unwrap_or_else(|| {
             format!(
                 "'{COMMAND}' was cut off on this node, and changes that other nodes have made could be dropped without a question. \

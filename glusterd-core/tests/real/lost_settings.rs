@@ -189,7 +189,12 @@ fn a_forced_quorum_that_was_cut_off_is_finished_by_repeating_it() {
     holds(&field, 1, &["was cut off on this node"]);
     assert!(!field.node(2).path(forcing).exists(), "a follower's store was not forced");
     field.each(&[1, 2], |node| field.node(node).end("TERM"));
-    node.sh(&format!("echo restore > {forcing}"));
+    // So it is while the command is still at work.
+    node.sh("flock /var/lib/glusterd/coordination/local/lock sleep 8 > /dev/null 2>&1 &");
+    field.start(1);
+    holds(&field, 1, &["may be at work on this node's store"]);
+    node.end("TERM");
+    node.sh(&format!("flock /var/lib/glusterd/coordination/local/lock echo restore > {forcing}"));
     assert!(node.sh(force).err.contains("restore again"));
     node.sh(&format!(": > {forcing}"));
     let finished = node.sh(force);
