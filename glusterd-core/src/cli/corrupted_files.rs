@@ -32,7 +32,7 @@ pub async fn refuse_last_intact(
         _ if volume.options.value("features.bitrot").is_none() => return Ok(()),
         Kind::Distribute => return Ok(()),
         Kind::Replicate => 1,
-        Kind::Disperse => layout.disperse.saturating_sub(layout.redundancy) as usize,
+        Kind::Disperse => layout.needed_fragments(),
     };
     for first in BTreeSet::from_iter(positions.iter().map(|at| at - at % layout.leaf())) {
         let runs = |(at, brick): &(usize, &Brick)| {

@@ -281,7 +281,7 @@ fn needed_fragments(
     others: &[FragmentVersions],
     layout: &Layout,
 ) -> Vec<Uuid> {
-    let enough = layout.disperse.saturating_sub(layout.redundancy) as usize;
+    let enough = layout.needed_fragments();
     let is_needed = |(gfid, version): &(&Uuid, &String)| {
         let alike = others.iter().filter(|other| other.get(gfid) == Some(version)).count();
         alike < enough && others.len() - alike <= layout.redundancy as usize

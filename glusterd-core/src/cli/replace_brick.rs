@@ -334,9 +334,7 @@ fn missing_sources(volume: &Volume, at: usize, runs: impl Fn(&Brick) -> bool) ->
     let needed = match layout.kind {
         Kind::Replicate => 1,
         // A fragment that is down already is no loss, and one empty brick of such a set serves nobody.
-        Kind::Disperse if runs(&volume.bricks[at]) => {
-            layout.disperse.saturating_sub(layout.redundancy) as usize
-        }
+        Kind::Disperse if runs(&volume.bricks[at]) => layout.needed_fragments(),
         Kind::Disperse | Kind::Distribute => 0,
     };
     let others = set_of(volume, at).filter(|(other, _)| *other != at && !layout.is_arbiter(*other));

@@ -56,6 +56,11 @@ impl Layout {
         redundancy: 0,
     };
 
+    /// Fragments that it takes to read a file of a dispersed volume.
+    pub fn needed_fragments(&self) -> usize {
+        self.disperse.saturating_sub(self.redundancy) as usize
+    }
+
     /// Bricks in one subvolume.
     pub fn leaf(&self) -> usize {
         match self.kind {
