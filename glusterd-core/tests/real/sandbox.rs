@@ -272,6 +272,20 @@ impl Sandbox {
         fs::read_to_string(self.path(inside)).unwrap_or_else(|error| panic!("{inside}: {error}"))
     }
 
+    /// Runs the script `first` whenever `program` is run for something with `word` in its command line, until that is unmounted.
+    /// The program itself is at `/run/real`.
+    pub fn intercept(&self, program: &str, word: &str, first: &str) {
+        let done = self.sh(&format!(
+            "cp {program} /run/real; cat > /run/wrapper <<'E'\n\
+             #!/bin/bash\n\
+             case \"$0 $*\" in *{word}*) {first};; esac\n\
+             exec -a \"$0\" /run/real \"$@\"\n\
+             E\n\
+             chmod 755 /run/wrapper; mount --bind /run/wrapper {program}"
+        ));
+        assert_eq!(done.exit, 0, "{done:?}");
+    }
+
     /// Asks again and again until the answer is yes, `limit` at most.
     pub fn until(&self, what: &str, limit: Duration, mut ask: impl FnMut(&Sandbox) -> bool) {
         let begun = Instant::now();

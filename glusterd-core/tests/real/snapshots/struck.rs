@@ -6,19 +6,6 @@ use crate::documents::repository;
 use crate::unreadable::{HANG, is_online};
 use std::process::Command;
 
-/// Runs the script `first` whenever `program` is run for something with `word` in its command line, until that is unmounted.
-fn intercept(machine: &Sandbox, program: &str, word: &str, first: &str) {
-    let script = format!(
-        "cp {program} /run/real; cat > /run/wrapper <<'E'\n\
-         #!/bin/bash\n\
-         case \"$0 $*\" in *{word}*) {first};; esac\n\
-         exec -a \"$0\" /run/real \"$@\"\n\
-         E\n\
-         chmod 755 /run/wrapper; mount --bind /run/wrapper {program}"
-    );
-    must(machine, &script);
-}
-
 /// The program that takes a brick's snapshot, and a word of its command line.
 fn taker() -> (&'static str, &'static str) {
     match on_thin_volumes() {
@@ -29,7 +16,7 @@ fn taker() -> (&'static str, &'static str) {
 
 /// Has the daemon die when it runs `program` for something with `word` in its command line. The program goes on.
 fn dies_at(machine: &Sandbox, program: &str, word: &str, line: &str) -> Done {
-    intercept(machine, program, word, "kill -9 $(cat /run/glusterd.pid)");
+    machine.intercept(program, word, "kill -9 $(cat /run/glusterd.pid)");
     let said = machine.gluster(line);
     let is_dead = "timeout 20 sh -c 'while kill -0 $(cat /run/glusterd.pid); do sleep 0.05; done'";
     must(machine, &format!("umount -l {program}; {is_dead}"));
@@ -105,7 +92,7 @@ fn thin_volumes_do_as_well() {
 fn no_snapshot_is_made_if_a_brick_has_let_writers_go_on() {
     let (machine, (taker, word)) = (machine(), taker());
     machine.must("volume set v features.barrier-timeout 1");
-    intercept(&machine, taker, word, "sleep 4");
+    machine.intercept(taker, word, "sleep 4");
     let said = machine.gluster("snapshot create s v no-timestamp");
     assert!(said.err.contains("Writes could not be held back long enough"), "{said:?}");
     machine.until("nothing left", SETTLE, |machine| copies(machine).is_empty());
