@@ -13,7 +13,7 @@ use super::graphs::VolumeGraphs;
 use super::missing_mounts::{
     await_stranded_mounts, refuse_cut_off_mounts, refuse_mounts_without_server,
 };
-use super::motion::{blame_new, by_node, expect_new, mark_new};
+use super::motion::{blame_new, by_node, expect_new, mark_new, refuse_former_task};
 use super::root_attributes::copy_root_attributes;
 use crate::model::{Brick, BrickSpec, Kind, Layout, Refusal, Status, Volume};
 use crate::ops::{
@@ -263,6 +263,7 @@ impl Operation for AddBrick {
         let volume = cx.view.volume(&self.volume).ok_or_else(missing)?;
         let layout = self.layout(volume)?;
         self.check(volume, &layout, cx.view.global.op_version)?;
+        refuse_former_task(cx, volume).await?;
         let raises = layout.replica > volume.layout.replica;
         let hosts: Vec<String> = volume.bricks.iter().map(|brick| brick.host.clone()).collect();
         let wanted = self.wanted(volume, &layout, &hosts);

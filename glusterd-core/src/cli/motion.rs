@@ -170,12 +170,19 @@ pub async fn refuse_unfit_clients(
 }
 
 /// A process that was told to stop finishes the files that it is copying. One of them may arrive on a leaving brick after that brick's
-/// own files were listed, and would leave the volume with it. Waits up to 10 seconds.
+/// own files were listed, and would leave the volume with it. A copy that joins meanwhile keeps the file's former place, and clients
+/// read that one later. A snapshot, or a stop of the volume, would have the file twice. Waits up to 10 seconds.
 ///
 /// # Errors
 /// A process of the volume's last task still runs.
 pub async fn refuse_former_task(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
     let (mut nodes, begun) = (holders(cx.view, volume), Instant::now());
+    let has_completed = |node: &NodeId| {
+        let progress =
+            volume.task.as_ref().and_then(|task| cx.view.progress.get(&(task.id, *node)));
+        progress.is_some_and(|it| it.status == DefragStatus::Complete)
+    };
+    nodes.retain(|node| !has_completed(node));
     while volume.task.is_some() {
         let found = cx.ask_all(nodes, FindRebalance { volume: volume.name.to_string() }).await;
         // A daemon of a former build cannot tell.
@@ -190,7 +197,7 @@ pub async fn refuse_former_task(cx: &PlanContext<'_>, volume: &Volume) -> Result
             return Err(Refusal::staged(match runs {
                 // The third sentence is not stock's.
                 Ok(pid) => format!(
-                    "Rebalance is in progress. Please retry after completion. Process {} on {host} has yet to finish the files that it moves.",
+                    "Rebalance is in progress. Please retry after completion. Process {} on {host} has yet to finish the files that it moves. If it hangs at a brick that has failed, end it.",
                     pid.as_deref().unwrap_or_default()
                 ),
                 Err(error) => {

@@ -6,7 +6,7 @@
 use super::common::{self, CommandArgs, shown_host};
 use super::hosts::find_bricks;
 use super::missing_mounts::refuse_missing_mounts;
-use super::motion::{new_task, refuse_unfit_clients};
+use super::motion::{new_task, refuse_former_task, refuse_unfit_clients};
 use crate::model::{DefragStatus, NodeId, Refusal, Task, TaskKind, Volume};
 use crate::ops::{
     Access, AskRebalance, AwaitClients, Commit, Operation, PlanContext, RebalanceState,
@@ -158,6 +158,8 @@ impl Operation for Defrag {
                     refuse_unfit_clients(cx, volume, "rebalance").await?;
                 }
                 self.check_start(volume)?;
+                // The new process would take the place of that one in the middle of a file.
+                refuse_former_task(cx, volume).await?;
                 // Files that move to bricks which a client does not know are lost from its sight.
                 let _late_at_worst = cx.ask_here(AwaitClients).await;
                 if command != START_FORCE && kind == TaskKind::Rebalance {

@@ -22,7 +22,7 @@ use super::last_copy::{
 use super::missing_mounts::{
     await_mounts_at_sets, await_stranded_mounts, refuse_mounts_of_old_brick,
 };
-use super::motion::{blame_new, mark_new};
+use super::motion::{blame_new, blame_request, mark_new, refuse_former_task};
 use super::replication::refuse_while_replicating;
 use crate::model::{Brick, BrickSpec, DefragStatus, Kind, Refusal, Volume, overlaps};
 use crate::ops::{
@@ -261,6 +261,7 @@ impl ReplaceBrick {
             retired.map_err(|error| blamed(cx.view, old.node, &error, PRE_VALIDATION))?;
             return Ok(None);
         }
+        refuse_former_task(cx, volume).await?;
         await_stranded_mounts(cx, volume).await;
         self.check_stopped(cx, old).await?;
         let placed = self.place(cx, volume, old).await?;

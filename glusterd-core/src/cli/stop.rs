@@ -4,6 +4,7 @@
 
 use super::common::{self, CommandArgs};
 use super::exports::withdraw;
+use super::motion::refuse_former_task;
 use super::replication::refuse_while_replicating;
 use crate::model::{NodeId, Refusal, Status, Volume};
 use crate::ops::{
@@ -48,6 +49,7 @@ impl Operation for StopVolume {
         let volume = common::volume(cx.view, &self.volume)?;
         if !self.force {
             self.check(volume)?;
+            refuse_former_task(cx, volume).await?;
         }
         withdraw(cx, volume).await;
         common::put_id(cx.view, &self.volume, reply);

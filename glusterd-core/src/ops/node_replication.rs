@@ -126,6 +126,10 @@ impl LocalNode {
         let volume = view.volume(&asked.volume).ok_or_else(no_such_volume)?;
         let session = volume.sessions.iter().find(|session| session.number == asked.session);
         let Some(session) = session else { return Ok(()) };
+        // A node that is held has not heard of the stop. Its workers would note their time again, and the next session leave files out.
+        if session.state.is_active() {
+            return Err(Refusal::staged("The session is still active on this node"));
+        }
         for remote_id in [session.remote_id].into_iter().chain(asked.new_remote_id.map(VolumeId)) {
             let attribute =
                 ReplicationSession { remote_id, ..session.clone() }.time_attribute(volume.id);

@@ -1,6 +1,6 @@
 //! Bricks in motion: cases for the matrix of deaths, and a removal from its start to its commit.
 
-use crate::matrix::{CREATE, Case, PLAIN, START};
+use crate::matrix::{CREATE, Case, PLAIN, START, STOP};
 use crate::mortal::Fuse;
 use crate::world::{Command, Life, World};
 use glusterd_core::model::DefragStatus;
@@ -209,5 +209,39 @@ fn no_removal_begins_while_a_stopped_task_still_moves_files() {
         assert!(no.text.starts_with("Rebalance is in progress"), "{no:?}");
         world.rebalances("v").into_iter().for_each(|process| world.host.kill(process));
         life.run(REMOVE).await.unwrap();
+    });
+}
+
+/// A copy that joins meanwhile keeps the file's former place, and clients read that later. The other commands would cut the move off.
+#[test]
+fn bricks_stay_as_they_are_while_a_stopped_task_still_moves_files() {
+    const ADD_SET: Command = Command {
+        procedure: 13,
+        pairs: &[
+            ("volname", "v"),
+            ("count", "2"),
+            ("bricks", " h:/bricks/d h:/bricks/e "),
+            ("force", "1"),
+        ],
+    };
+    let world = World::new(1);
+    world.prepare(&[CREATE, START, ADD_SET, REBALANCE, REBALANCE_STOP]);
+    world.live(&Fuse::new(), async |life| {
+        const ADD_COPIES: Command = Command {
+            procedure: 13,
+            pairs: &[
+                ("volname", "v"),
+                ("count", "2"),
+                ("replica-count", "3"),
+                ("bricks", " h:/bricks/f h:/bricks/g "),
+                ("force", "1"),
+            ],
+        };
+        for command in [ADD_COPIES, REPLACE, REBALANCE, STOP, crate::snapshots::TAKE] {
+            let no = life.run(command).await.unwrap_err();
+            assert!(no.text.starts_with("Rebalance is in progress"), "{no:?}");
+        }
+        world.rebalances("v").into_iter().for_each(|process| world.host.kill(process));
+        life.run(STOP).await.unwrap();
     });
 }

@@ -8,7 +8,7 @@ use glusterd_core::serve::Commands;
 use glusterd_core::store::history::ChangeAuthor;
 use std::sync::Arc;
 
-const TAKE: Command = Command {
+pub const TAKE: Command = Command {
     procedure: 39,
     pairs: &[("type", "1"), ("snapname", "s"), ("volname1", "v"), ("no-timestamp", "1")],
 };

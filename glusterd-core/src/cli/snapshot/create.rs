@@ -5,6 +5,7 @@
 use super::config::{ACTIVATE, AUTO_DELETE, SnapshotLimits};
 use super::taking::{BrickRefusals, Writers, plan, take};
 use crate::cli::common::CommandArgs;
+use crate::cli::motion::refuse_former_task;
 use crate::cli::unhealed::why_unhealed;
 use crate::host::OperatorEvent;
 use crate::model::{
@@ -245,6 +246,7 @@ impl Operation for CreateSnapshot {
         let now = now.ok_or_else(|| Refusal::staged("This node has no clock"))?;
         let name = self.name_at(now)?;
         let volume = self.check(view, &name)?;
+        refuse_former_task(cx, volume).await?;
         let new = plan(cx, volume, &self.refusals(view)).await?;
         refuse_unhealed_thin(cx, volume).await?;
         take(cx, volume, &new, Writers::Wait).await?;
