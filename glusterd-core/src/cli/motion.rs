@@ -1,7 +1,7 @@
 //! What commands that bring, take or refill bricks share.
 //!
 //! A brick that joins a replica set is empty and must be known as such before clients see it: see
-//! `ops/node_motion.rs`. Facts: glusterd-rebalance.c, glusterd-utils.c:12190, :13470 (v10.3).
+//! `ops/node_empty_copies.rs`. Facts: glusterd-rebalance.c, glusterd-utils.c:12190, :13470 (v10.3).
 
 use super::bricks::PlacedBrick;
 use super::common::{PRE_VALIDATION, all_done, done_here, holders, shown_host, unanswered};
@@ -61,13 +61,25 @@ pub async fn blame_new(
     empty: Vec<String>,
     replaced: bool,
 ) -> Result<(), Refusal> {
+    done_here(cx, blame_request(cx, after, empty.clone(), replaced)?).await?;
+    refuse_unblamed(cx, after, &empty).await
+}
+
+/// What [`blame_new`] asks of this node.
+///
+/// # Errors
+/// The volume has no valid graph.
+pub fn blame_request(
+    cx: &PlanContext<'_>,
+    after: &Volume,
+    ids: Vec<String>,
+    replaced: bool,
+) -> Result<BlameEmpty, Refusal> {
     let wire = Wire::first_of(after.transport);
     let client = graph(after, Spec::Client { trusted: true, wire }, &facts(cx));
     let volfile = client.map_err(|error| Refusal::staged(error.reason))?.text();
-    let blame =
-        BlameEmpty { volume: after.name.to_string(), volfile, ids: empty.clone(), replaced };
-    done_here(cx, blame).await?;
-    refuse_unblamed(cx, after, &empty).await
+    let (volume, has_thin_arbiter) = (after.name.to_string(), after.thin_arbiter.is_some());
+    Ok(BlameEmpty { volume, volfile, ids, has_thin_arbiter, replaced })
 }
 
 /// The mount says success if any set does, and sets without the new brick always do. So the roots of the other copies are looked at.

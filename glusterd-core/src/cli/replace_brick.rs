@@ -26,7 +26,7 @@ use super::motion::{blame_new, blame_request, mark_new, refuse_former_task};
 use super::replication::refuse_while_replicating;
 use crate::model::{Brick, BrickSpec, DefragStatus, Kind, Refusal, Volume, overlaps};
 use crate::ops::{
-    Access, Commit, JoiningBricks, Operation, PlanContext, RetireBrick, SuspendBrick,
+    Access, Commit, JoiningBricks, NodeRequest, Operation, PlanContext, RetireBrick, SuspendBrick,
 };
 use crate::rpc::Dict;
 use crate::supervise::lost_disk;
@@ -282,19 +282,20 @@ impl ReplaceBrick {
         if placed.node != old.node {
             refuse_mounts_of_old_brick(cx, volume, old).await?;
         }
-        self.mark(cx, &after, old, placed).await?;
+        let is_lasting = self.mark(cx, &after, old, placed).await?;
+        let last = if is_lasting { None } else { Some(blame_again(cx, &after, at)?) };
         let new_bricks = Some(JoiningBricks { volume: after.clone(), positions: [at].into() });
-        Ok(Some(Commit { new_bricks, ..Commit::next_version(after) }))
+        Ok(Some(Commit { new_bricks, last, ..Commit::next_version(after) }))
     }
 
-    /// Marks the new brick as the volume's, and a copy as empty.
+    /// Marks the new brick as the volume's, and a copy as empty. `false`: the old copy may run on, and have that mark undone.
     async fn mark(
         &self,
         cx: &PlanContext<'_>,
         after: &Volume,
         old: &Brick,
         placed: PlacedBrick,
-    ) -> Result<(), Refusal> {
+    ) -> Result<bool, Refusal> {
         let is_copy = after.layout.kind == Kind::Replicate;
         let blame = || blame_new(cx, after, vec![old.id.clone()], true);
         if is_copy && self.resets() {
@@ -302,31 +303,46 @@ impl ReplaceBrick {
             blame().await?;
         }
         mark_new(cx, after, &[placed], is_copy, self.force()).await?;
-        if is_copy && !self.resets() {
-            if cx.view.alive.contains(&old.node) {
-                // A node that cannot mount refuses before a brick is stopped.
-                blame_new(cx, after, vec![], true).await?;
-                self.suspend(cx, old).await?;
-            }
-            blame().await?;
+        if !is_copy || self.resets() {
+            return Ok(true);
         }
-        Ok(())
+        let is_stopped = cx.view.alive.contains(&old.node) && {
+            // A node that cannot mount refuses before a brick is stopped.
+            blame_new(cx, after, vec![], true).await?;
+            self.suspend(cx, old).await?
+        };
+        blame().await?;
+        Ok(is_stopped)
     }
 
     /// While the old brick runs it answers for the new one: healing finds it whole, and forgets what the new one lacks.
-    /// One that cannot be ended waits for its disk, and answers for nobody.
-    async fn suspend(&self, cx: &PlanContext<'_>, old: &Brick) -> Result<(), Refusal> {
+    /// Returns whether it has ended.
+    async fn suspend(&self, cx: &PlanContext<'_>, old: &Brick) -> Result<bool, Refusal> {
         let suspend = SuspendBrick { volume: self.volume.clone(), path: old.path.clone() };
         match cx.ask(old.node, suspend).await {
-            Err(error) if error.is_silence() => return Err(unanswered(old, &error, "")),
+            Err(error) if error.is_silence() => Err(unanswered(old, &error, "")),
             Err(error) => {
                 let (volume, why) = (&self.volume, error.text());
                 tracing::warn!(volume, why, "the new brick is marked while the old one runs");
+                Ok(false)
             }
-            Ok(()) => {}
+            Ok(()) => Ok(true),
         }
-        Ok(())
     }
+}
+
+/// Marks the new copy at position `at` once more, when the healing daemons have left the old one.
+fn blame_again(
+    cx: &PlanContext<'_>,
+    after: &Volume,
+    at: usize,
+) -> Result<(NodeRequest, String), Refusal> {
+    let (name, new) = (&after.name, &after.bricks[at]);
+    let text = format!(
+        "The brick is replaced, but {} may not be healed until you give 'gluster volume heal {name} full'.",
+        new.spec()
+    );
+    Ok((blame_request(cx, after, vec![new.id.clone()], true)?.into(), text))
 }
 
 /// The other bricks with data of the same subvolume that do not run, if too few run to heal the one at `at`. Else none.

@@ -103,6 +103,7 @@ impl Engine {
             }
             return Err(Refusal::staged(text));
         }
+        let last = self.nodes.last_step(me, &commit, until).await;
         if let Some(hooks) = &commit.hooks {
             self.nodes.local.post_hooks(hooks.event, &hooks.post, true);
         }
@@ -115,7 +116,7 @@ impl Engine {
                 unconverged_text(&before.view, &failed)
             )));
         }
-        outcome(&before.view, commit, failed)
+        last.and(outcome(&before.view, commit, failed))
     }
 
     /// Commits the plan's way back. The error says why the change stays, or may stay.
@@ -166,6 +167,14 @@ impl Engine {
 }
 
 impl PoolNodes {
+    async fn last_step(&self, me: NodeId, commit: &Commit, until: Instant) -> Result<(), Refusal> {
+        let Some((request, text)) = &commit.last else { return Ok(()) };
+        match self.send_all(&[(me, request.clone())], until).await.first() {
+            Some((_, why)) => Err(Refusal::staged(format!("{text} {why}"))),
+            None => Ok(()),
+        }
+    }
+
     /// `None`: all run.
     async fn down_bricks<'a>(
         &self,

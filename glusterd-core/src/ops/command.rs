@@ -148,6 +148,8 @@ pub struct Commit {
     pub first: Vec<(NodeId, NodeRequest)>,
     /// Volumes whose processes and files the nodes must have brought in line before the reply.
     pub converge: Vec<VolumeName>,
+    /// What this node does when they have. A refusal fails the command, though the change stands; the text goes before the node's.
+    pub last: Option<(NodeRequest, String)>,
     pub hooks: Option<CommandHooks>,
     /// Committed instead when a node reports a failure: `volume start` whose brick does not come up leaves the
     /// volume as it was.

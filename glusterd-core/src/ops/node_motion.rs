@@ -1,21 +1,14 @@
-//! A node's part in moving bricks and data: how far a rebalance is, a brick retired, new copies
-//! marked as empty.
+//! A node's part in moving bricks and data: how far a rebalance is, a brick retired, what a brick holds.
 //!
-//! An empty copy must never be taken for the truth. Its root is marked dirty, and the other copies
-//! remember that it lacks everything; both happen before the change that brings it in, through a
-//! mount that knows the new brick already and finds it down.
-//!
-//! Facts: glusterd-utils.c `glusterd_handle_replicate_brick_ops`, `glusterd_defrag_volume_status_update`;
-//! afr-inode-write.c:1104-1260 (v10.3).
+//! Facts: glusterd-utils.c `glusterd_defrag_volume_status_update` (v10.3).
 
-use super::node::{LocalNode, no_such_volume, unwritable};
-use super::node_locks::{GLUSTERFS, MOUNT_BOUND, make_mount_folder, unmount};
+use super::node::{LocalNode, no_such_volume};
 use super::request::{
-    BlameEmpty, CallService, FindConflict, FindLackingAttribute, FindOpenFile, FindPresent,
-    FindUnhealed, GetFragmentVersions, ListEntries, ResumeBrick, SuspendBrick,
+    CallService, FindConflict, FindLackingAttribute, FindOpenFile, FindPresent, FindUnhealed,
+    GetFragmentVersions, ListEntries, ResumeBrick, SuspendBrick,
 };
 use super::response::RebalanceState;
-use crate::host::{Command, EntryPage, FragmentVersions, Host, VolumeIdCheck};
+use crate::host::{EntryPage, FragmentVersions, VolumeIdCheck};
 use crate::model::{Counts, DefragStatus, Refusal, Task, Volume, VolumeName};
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
@@ -26,19 +19,11 @@ use std::io::ErrorKind::{NotADirectory, NotFound};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use uuid::Uuid;
 
 /// A process that moves a large file answers late.
 const CALL_BOUND: Duration = Duration::from_secs(30);
 /// A daemon has found its processes, or started one, a moment after it is there.
 const FIND_BOUND: Duration = Duration::from_secs(10);
-/// The lock behind it is contended by clients at most.
-const BLAME_BOUND: Duration = Duration::from_secs(30);
-/// `GF_CLIENT_PID_ADD_REPLICA_MOUNT`: only a client with this number may blame a copy.
-const CLIENT_PID: i32 = -12;
-const DIRTY: &str = "trusted.afr.dirty";
-/// Data, metadata and entry counters, big-endian: one entry operation is open.
-const ENTRY_DIRTY: [u8; 12] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1];
 
 impl LocalNode {
     pub(super) async fn retire_brick(&self, volume: &str, path: &str) -> Result<(), Refusal> {
@@ -148,16 +133,6 @@ impl LocalNode {
     async fn last_known(&self, view: &View, volume: &Volume, task: &Task) -> RebalanceState {
         let counted = self.supervisor.count(view.me, &volume.name, task.id, None).await;
         last_known(view, volume, task, counted)
-    }
-
-    pub(super) async fn mark_empty(&self, paths: &[String]) -> Result<(), Refusal> {
-        for path in paths {
-            self.host.set_xattr(path, DIRTY, &ENTRY_DIRTY).await.map_err(|error| {
-                let why = crate::host::reason(&error);
-                Refusal::staged(format!("Failed to set {DIRTY} on brick {path}, reason: {why}"))
-            })?;
-        }
-        Ok(())
     }
 
     pub(super) fn expect_bricks(&self, paths: &[String]) {
@@ -272,87 +247,6 @@ impl LocalNode {
         }
         None
     }
-
-    pub(super) async fn blame_empty(&self, asked: &BlameEmpty) -> Result<(), Refusal> {
-        let BlameEmpty { volume, volfile, ids, replaced } = asked;
-        let dirs = self.host.dirs();
-        let what = if *replaced { "replace-brick" } else { "add-brick" };
-        let folder = format!("{}/coordination", dirs.work);
-        let path = format!("{folder}/{what}-{}.vol", Uuid::new_v4());
-        let written = async {
-            self.host.make_dirs(&folder).await?;
-            // The volume's password is in it.
-            self.host.write_file(&path, 0o600, volfile.as_bytes()).await
-        };
-        written.await.map_err(unwritable)?;
-        let client = Command::new(GLUSTERFS)
-            .args(["--volfile", &path, &format!("--client-pid={CLIENT_PID}")])
-            // If a killed daemon leaves the mount behind, it does not count as one of a user.
-            .args(["--process-name", what])
-            .args(["-l", &format!("{}/{volume}-{what}-mount.log", dirs.log)]);
-        let blames: Vec<(String, Vec<u8>)> = ids
-            .iter()
-            .map(|id| (format!("trusted.{what}"), [id.as_bytes(), b"\0"].concat()))
-            .collect();
-        // In a task of its own: whoever gives up on the response must not leave a mount behind.
-        let host = self.host.clone();
-        let work = tokio::spawn(async move {
-            let done = blame(&host, client, &blames).await;
-            let _kept_is_harmless = host.unlink(&path).await;
-            done
-        });
-        let done =
-            work.await.unwrap_or_else(|_| Err("Marking the new bricks was broken off".into()));
-        done.map_err(Refusal::staged)
-    }
-}
-
-async fn blame(
-    host: &Arc<dyn Host>,
-    client: Command,
-    blames: &[(String, Vec<u8>)],
-) -> Result<(), String> {
-    let mount = make_mount_folder(host, "/tmp/mnt")
-        .await
-        .map_err(|error| format!("Creating a directory for a maintenance mount failed: {error}"))?;
-    let outcome = match host.run(&client.arg(&mount), MOUNT_BOUND).await {
-        Ok(exit) if exit.is_success() => set_all(host, &mount, blames).await,
-        outcome => {
-            tracing::error!(?outcome, "the client that marks new bricks did not mount");
-            Err("Failed to mount the volume to mark its new bricks.".to_owned())
-        }
-    };
-    unmount(host, &mount).await;
-    outcome
-}
-
-pub const NOT_BLAMED: &str = "The other copies cannot be told that the new brick lacks their files. A copy of each set has to run, and \
-                          this node has to be able to mount the volume.";
-
-async fn set_all(
-    host: &Arc<dyn Host>,
-    mount: &str,
-    blames: &[(String, Vec<u8>)],
-) -> Result<(), String> {
-    for (name, value) in blames {
-        let value = format!("0x{}", hex::encode(value));
-        // Another process sets it: a thread that waits for the mount would keep the daemon from ending, and its store locked.
-        let set = Command::new("/usr/bin/setfattr").args(["-n", name, "-v", &value, mount]);
-        // `run` waits for a process that it has killed, and this one ends only when the mount is torn away.
-        match tokio::time::timeout(BLAME_BOUND, host.run(&set, 2 * BLAME_BOUND)).await {
-            Ok(Ok(exit)) if exit.is_success() => {}
-            Ok(Ok(exit)) => {
-                tracing::error!(name, ?exit, "copies do not blame the new brick");
-                return Err(NOT_BLAMED.to_owned());
-            }
-            Ok(Err(error)) => {
-                let why = crate::host::reason(&error);
-                return Err(format!("Marking the new bricks needs /usr/bin/setfattr: {why}"));
-            }
-            Err(_) => return Err("Marking the new bricks timed out.".to_owned()),
-        }
-    }
-    Ok(())
 }
 
 /// Where the process is that works on a volume's task.
@@ -398,6 +292,7 @@ mod tests {
     use crate::model::{Progress, TaskKind};
     use crate::supervise::Running;
     use crate::supervise::sample;
+    use uuid::Uuid;
 
     const TASK: Uuid = Uuid::from_u128(7);
 

@@ -247,6 +247,8 @@ requests! {{
         volume: String,
         volfile: String,
         ids: Vec<String>,
+        #[serde(default)]
+        has_thin_arbiter: bool,
         replaced: bool,
     } -> ();
     /// Where would snapshots of the volume's bricks lie, called `name` and their number? Do the bricks run?

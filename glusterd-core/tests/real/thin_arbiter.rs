@@ -133,3 +133,31 @@ fn a_snapshot_is_taken_when_the_copies_are_healed() {
     field.must(1, "snapshot create s v");
     writer.end(&field.client);
 }
+
+/// With stock's daemon the empty brick serves alone: the volume seems empty, and a new file makes the whole copy the one that is behind.
+#[test]
+fn an_empty_copy_does_not_serve_alone() {
+    let field = filled("node{1,2}:/srv/b/v");
+    assert_eq!(field.client.sh("umount /mnt/m").exit, 0);
+    field.must(1, "volume set v cluster.self-heal-daemon off");
+    field.must(1, "volume replace-brick v node2:/srv/b/v node3:/srv/b/v commit force");
+    field.node(1).sh("kill -KILL $(cat /run/gluster/vols/v/*-v.pid)");
+    for access in ["ls /mnt/m", "echo new > /mnt/m/new"] {
+        let done = field.client.sh(&format!("mount -t glusterfs node1:/v /mnt/m && {access}"));
+        assert_ne!(done.exit, 0, "{access}: {done:?}");
+        field.client.sh("umount /mnt/m");
+    }
+
+    field.must(1, "volume start v force");
+    field.must(1, "volume set v cluster.self-heal-daemon on");
+    heal(&field, 2);
+    field.until("the thin arbiter has forgotten it", SETTLE, |field| {
+        field.must(1, "volume heal v");
+        let marks = field.node(4).sh("getfattr -d -m afr -e hex /srv/b/ta/trusted.afr.*").out;
+        marks.lines().filter_map(|it| it.split_once("=0x")).all(|(_, it)| it == "0".repeat(24))
+    });
+    assert!(!field.node(1).sh("getfattr -m . /srv/b/v").out.contains("new-copy"));
+    field.node(1).sh("kill -KILL $(cat /run/gluster/vols/v/*-v.pid)");
+    assert_eq!(field.client.sh("mount -t glusterfs node1:/v /mnt/m").exit, 0);
+    all_say(&field, "old");
+}
