@@ -83,7 +83,7 @@ pub async fn refuse_last_copies(
     if handovers.is_empty() {
         return Ok(());
     }
-    let empty = empty_copies(cx, volume, status, positions).await;
+    let empty = empty_copies(cx, volume, status, positions).await?;
     for Handover { leaving, is_arbiter, staying } in &handovers {
         let Some(runs) = status.is_online(leaving) else { continue };
         let is_alone = staying.iter().all(|brick| status.is_online(brick) != Some(true));

@@ -7,12 +7,12 @@ use super::rebalance::Defrag;
 use super::remove_brick::RemoveBrick;
 use super::replace_brick::ReplaceBrick;
 use super::stop::StopVolume;
-use crate::host::BrickPlace;
+use crate::host::{BrickEntry, BrickPlace, EntryPage};
 use crate::model::{
     Brick, BrickMount, Counts, DefragStatus, Kind, Layout, NodeId, Peer, PeerState, Progress,
     Refusal, Status, Task, TaskKind, Volume, VolumeId, VolumeName,
 };
-use crate::ops::scripted::{FRESH, ScriptedNodes};
+use crate::ops::scripted::{FRESH, ScriptedNodes, of_older_build};
 use crate::ops::{
     AwaitClients, BrickStatus, HostFacts, LocateHosts, NodeRequest, NodeResponse, NodeStatus,
     Operation, RebalanceState,
@@ -638,4 +638,50 @@ fn a_brick_is_not_marked_for_a_reset_before_the_others_blame_it() {
     });
     let (text, _) = commit_on(&nodes, &op, &pool(replicated(2), 2, |_| {})).unwrap_err();
     assert!(text.contains("cut"), "{text}");
+}
+
+#[test]
+fn a_new_set_whose_root_cannot_be_prepared_needs_force() {
+    let nodes = ScriptedNodes::new(|node, asked| match asked {
+        NodeRequest::SetRootAttributes(_) => of_older_build(),
+        _ => respond(node, asked),
+    });
+    let view = pool(Layout::DISTRIBUTE, 2, |_| ());
+    let add = |force: &str| {
+        let add = request(&[("count", "1"), ("bricks", "h2:/new"), ("force", force)]);
+        commit_on(&nodes, &AddBrick::parse(&add).unwrap(), &view)
+    };
+    assert!(add("0").unwrap_err().0.contains("runs a former build"));
+    assert_eq!(add("1").unwrap().unwrap().bricks.len(), 3);
+}
+
+/// Moves that were cut off leave files on both sets.
+#[test]
+fn a_file_that_has_not_moved_is_found_behind_many_that_have() {
+    let file = |n| BrickEntry { path: format!("f{n}"), folder: None, attributes: Vec::new() };
+    let nodes = ScriptedNodes::new(|node, asked| match asked {
+        NodeRequest::ListEntries(_) => {
+            NodeResponse::Entries(EntryPage { entries: (0..250).map(file).collect(), last: None })
+        }
+        NodeRequest::FindPresent(look) => {
+            let paths = look.entries.iter().map(|it| it.path.clone());
+            NodeResponse::Machines(paths.filter(|it| it != "f249").collect())
+        }
+        _ => respond(node, asked),
+    });
+    let view = pool(Layout::DISTRIBUTE, 4, task(TaskKind::RemoveBrick, DefragStatus::Complete));
+    let (text, _) = commit_on(&nodes, &remove("2", &["h1:/b0"]), &view).unwrap_err();
+    assert!(text.contains("have not been moved") && text.contains("/f249"), "{text}");
+}
+
+/// It may know that the copy which stays is empty.
+#[test]
+fn no_copy_leaves_while_one_that_runs_does_not_show_its_root() {
+    let nodes = ScriptedNodes::new(|at, asked| match asked {
+        NodeRequest::GetBrickRoot(_) if at == node(2) => NodeResponse::Silent("no answer".into()),
+        _ => respond(at, asked),
+    });
+    let op = replace("GF_REPLACE_OP_COMMIT_FORCE", "h1:/b0", "h1:/new");
+    let (text, _) = commit_on(&nodes, &op, &pool(replicated(3), 3, |_| ())).unwrap_err();
+    assert!(text.starts_with("The brick h2:/b1 could not be asked"), "{text}");
 }

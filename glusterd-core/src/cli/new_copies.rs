@@ -2,8 +2,8 @@
 //!
 //! The notes of a brick that is down do not count: they stay when the copy is healed by another one.
 
-use super::common::PoolStatus;
-use crate::model::{Brick, Volume};
+use super::common::{PoolStatus, unanswered};
+use crate::model::{Brick, Refusal, Volume};
 use crate::ops::{GetBrickRoot, PlanContext};
 
 /// What the root of a running brick notes.
@@ -15,12 +15,15 @@ pub struct EmptyCopies<'v> {
 }
 
 /// `positions`: of the bricks that leave. `status`: of their sets.
+///
+/// # Errors
+/// The node of a brick that runs does not respond.
 pub async fn empty_copies<'v>(
     cx: &PlanContext<'_>,
     volume: &'v Volume,
     status: &PoolStatus,
     positions: &[usize],
-) -> Vec<EmptyCopies<'v>> {
+) -> Result<Vec<EmptyCopies<'v>>, Refusal> {
     let leaf = volume.layout.leaf();
     let counts = |(at, brick): &(usize, &Brick)| {
         positions.iter().any(|it| it / leaf == at / leaf) && status.is_online(brick) == Some(true)
@@ -30,6 +33,11 @@ pub async fn empty_copies<'v>(
         .iter()
         .map(|(_, it)| (it.node, GetBrickRoot { path: it.path.clone(), volume_id: volume.id.0 }));
     let roots = cx.ask_each(looks.collect()).await;
+    for ((_, brick), (_, root)) in asked.iter().zip(&roots) {
+        if let Some(error) = root.as_ref().err().filter(|it| it.is_silence()) {
+            return Err(unanswered(brick, error, ""));
+        }
+    }
     let notes = asked.into_iter().zip(roots).filter_map(|((at, brick), (_, root))| {
         Some(EmptyCopies {
             noted_by: &brick.id,
@@ -37,7 +45,7 @@ pub async fn empty_copies<'v>(
             ids: root.ok()?.empty?,
         })
     });
-    notes.collect()
+    Ok(notes.collect())
 }
 
 /// Of the ids `serving`, those of the copies of which one must have each file of the brick `leaving`. None: all are empty.

@@ -14,7 +14,7 @@ use crate::ops::{GetBrickRoot, NodeError, PlanContext, SetRootAttributes};
 /// A disk or a node may have failed.
 const ASKED_SETS_MAX: usize = 8;
 
-/// Where nodes of a former build cannot take part, the roots stay as they are, and the log says so.
+/// With `force`, nodes of a former build leave the roots as they are, and the log says so.
 ///
 /// # Errors
 /// No old brick tells them, or a new root does not take them.
@@ -24,16 +24,24 @@ pub async fn copy_root_attributes(
     placed: &[PlacedBrick],
     force: bool,
 ) -> Result<(), Refusal> {
-    let warn = || tracing::warn!(volume = %volume.name, "new bricks may lack the owner, mode and access lists of the volume's root");
+    let go_on_without = || {
+        if !force {
+            return Err(Refusal::staged(format!(
+                "A node with a brick of {} runs a former build of glusterd, so the new bricks cannot be given the owner, mode and access \
+                 lists of its root, and users could be shut out of the volume. Upgrade that node first. After 'force', set them \
+                 again through a mount.",
+                volume.name
+            )));
+        }
+        tracing::warn!(volume = %volume.name, "new bricks may lack the owner, mode and access lists of the volume's root");
+        Ok(())
+    };
     let found = match of_oldest_set(cx, volume).await {
         // A node that is lost with a volume's only brick can be detached only after another brick has come.
         Err(_) if force && !volume.is_started() => None,
         found => found?,
     };
-    let Some(attributes) = found else {
-        warn();
-        return Ok(());
-    };
+    let Some(attributes) = found else { return go_on_without() };
     let set = |brick: &PlacedBrick| {
         (
             brick.node,
@@ -47,7 +55,7 @@ pub async fn copy_root_attributes(
     let mut done = cx.ask_each(placed.iter().map(set).collect()).await;
     done.retain(|(_, it)| !it.as_ref().is_err_and(NodeError::is_of_older_build));
     if done.len() < placed.len() {
-        warn();
+        go_on_without()?;
     }
     all_done(cx.view, done, PRE_VALIDATION).map(drop)
 }

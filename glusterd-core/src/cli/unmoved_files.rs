@@ -10,7 +10,7 @@ use crate::ops::{FindPresent, PlanContext};
 use futures_util::future::try_join_all;
 use std::collections::BTreeSet;
 
-/// Of a page's files, so many are looked for on the bricks that stay.
+/// Files that are looked for at a time on the bricks that stay. Mostly the first ones tell.
 const LOOKED_FOR_MAX: usize = 100;
 
 /// `leaving`: positions of bricks. What is not listed in ten seconds passes, and so does a set of which no healed brick can be read.
@@ -55,13 +55,14 @@ async fn refuse_files_of(
                 |file: &BrickEntry| found.iter().filter(|it| !it.contains(&file.path)).count();
             files.retain(|file| lacking(file) <= volume.layout.redundancy as usize);
         }
-        files.truncate(LOOKED_FOR_MAX);
-        // A process that is killed at the end of a move leaves the file on both sets, and no later one removes it.
-        let moved = present_on(cx, &staying, &files).await;
-        if let Some(file) =
-            files.iter().find(|file| !moved.iter().any(|it| it.contains(&file.path)))
-        {
-            return Err(refusal(volume, brick, file));
+        for files in files.chunks(LOOKED_FOR_MAX) {
+            // A process that is killed at the end of a move leaves the file on both sets, and no later one removes it.
+            let moved = present_on(cx, &staying, files).await;
+            if let Some(file) =
+                files.iter().find(|file| !moved.iter().any(|it| it.contains(&file.path)))
+            {
+                return Err(refusal(volume, brick, file));
+            }
         }
     }
     Ok(())

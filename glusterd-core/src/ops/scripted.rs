@@ -78,3 +78,8 @@ impl NodeInfo {
         }
     }
 }
+
+/// What is heard of a node that does not know the request.
+pub fn of_older_build() -> NodeResponse {
+    NodeResponse::Silent(super::response::OLDER_BUILD.to_owned())
+}
