@@ -43,7 +43,7 @@ const DAY_S: i64 = 24 * 60 * 60;
 #[derive(Clone, Debug, Default)]
 pub struct NodeSample {
     pub bricks: BTreeMap<BrickKey, BrickUsage>,
-    /// Bricks whose disk does not answer.
+    /// Bricks whose disk does not answer, or gives errors while they run.
     pub silent: BTreeSet<BrickKey>,
     /// Bricks that run, and whose health check is overdue.
     pub stalled: BTreeSet<BrickKey>,
@@ -190,6 +190,13 @@ impl Sampler {
                 let Some(mut answer) = asked.remove(key) else { continue };
                 match timeout(ANSWER_TIMEOUT, &mut answer.usage).await {
                     Ok(Ok(Ok(usage))) => drop(found.insert(key.clone(), usage)),
+                    // One that is down says so as the reason. Of one that runs nobody would know what it has to heal.
+                    Ok(Ok(Err(error)))
+                        if error.kind() != io::ErrorKind::NotFound
+                            && self.supervisor.brick(&key.volume, &key.path).is_some() =>
+                    {
+                        silent.insert(key.clone());
+                    }
                     Ok(_) => {}
                     Err(_) => {
                         silent.insert(key.clone());

@@ -85,7 +85,8 @@ fn brick_down(node: &str, volume: &str, brick: &str, why: Option<&str>) -> Findi
 }
 
 fn disk_silent(node: &str, volume: &str, brick: &str) -> Finding {
-    let reason = format!("The disk of the brick {brick} of {volume} does not answer");
+    let reason =
+        format!("The disk of the brick {brick} of {volume} does not answer, or gives errors");
     // An empty disk cannot be given to what came out of a snapshot.
     let exchange = match brick.contains(&format!(":{SNAPSHOT_MOUNTS}/")) {
         true => format!("replace-brick {volume} {brick} HOST:/PATH commit force"),

@@ -1,7 +1,7 @@
 //! What cannot be read, or gives no answer, does not count as absent, empty or healed.
 
 use super::field::{Backend, Field, Plan, SETTLE};
-use super::former_bricks::with_mounted;
+use super::former_bricks::{must, with_mounted};
 use super::operators::finds;
 use super::sandbox::{Kind, Sandbox};
 use super::writer::Writer;
@@ -280,4 +280,59 @@ fn a_brick_is_not_replaced_whose_daemon_freezes_as_the_command_begins() {
     field.until("it is back", SETTLE, |field| field.connected(1) == 2);
     field.until(replace, SETTLE, |field| field.gluster(1, replace).exit == 0);
     writer.end(&field.client);
+}
+
+/// Healing finds the old brick whole, and forgets what was noted for the new one. That takes a run of it in the moment of the commit, so
+/// the test clears the note itself.
+#[test]
+fn a_brick_that_runs_without_its_daemon_is_replaced_by_one_that_is_healed() {
+    let field = with_mounted("volume create v replica 2 node{2,3}:/srv/b/v force");
+    must(&field.client, "mkdir /mnt/m/d && echo old > /mnt/m/d/f && umount /mnt/m");
+    field.await_masters();
+    field.kill(3);
+    field.until("node3 is missed", SETTLE, |field| field.connected(1) == 1);
+    let node = field.node(2);
+    node.intercept(
+        "/usr/sbin/glusterfsd",
+        "/srv/b/new",
+        "setfattr -x trusted.afr.v-client-1 /srv/b/v && touch /run/cleared",
+    );
+    field.must(1, "volume replace-brick v node3:/srv/b/v node2:/srv/b/new commit force");
+    assert!(node.path("/run/cleared").exists());
+    node.until("the new brick is healed", SETTLE, |it| it.sh("cat /srv/b/new/d/f").out == "old\n");
+}
+
+/// No other master has the store, and the other node follows the one that is gone.
+#[test]
+fn the_master_of_two_comes_back_by_the_advice_for_a_damaged_store() {
+    let field = Field::pool(Plan::of(Backend::Local, 2), 2);
+    field.must(1, "volume create v node{1,2}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let writer = Writer::begin(&field.client);
+    field.kill(1);
+    must(
+        field.node(1),
+        "cd /var/lib/glusterd/coordination/local && mv store.redb store.redb.damaged",
+    );
+    field.start(1);
+    field.node(2).end("TERM");
+    must(field.node(2), "mv /var/lib/glusterd/coordination/local /var/lib/glusterd/former");
+    field.start(2);
+    let set = "volume set v performance.io-cache off";
+    field.until(set, SETTLE, |field| field.gluster(1, set).exit == 0);
+    field.agree(&[1, 2]).unwrap();
+    assert!(field.must(2, "volume info v").contains("performance.io-cache: off"));
+    writer.end(&field.client);
+}
+
+/// The brick runs on, and it alone may know what has to be healed.
+#[test]
+fn a_brick_whose_list_of_unhealed_files_cannot_be_read_is_named() {
+    let field = with_mounted_copies();
+    let index = "cd /srv/b/v/.glusterfs/indices";
+    must(field.node(3), &format!("{index} && mv xattrop kept && touch xattrop"));
+    finds(field.node(1), &["disk-silent"], 2);
+    must(field.node(3), &format!("{index} && rm xattrop && mv kept xattrop"));
+    finds(field.node(1), &[], 0);
 }
