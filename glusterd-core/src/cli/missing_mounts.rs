@@ -8,7 +8,9 @@ use super::common::holders;
 use super::last_copy::set_of;
 use crate::health::MountsByBrick;
 use crate::model::{Brick, NodeId, Refusal, Volume};
-use crate::ops::{ContactHost, FindMounts, FindServed, FindStranded, NodeError, PlanContext};
+use crate::ops::{
+    ContactHost, FindMounts, FindServed, FindStranded, NodeError, OTHER_NETWORK, PlanContext,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -264,11 +266,14 @@ async fn lasting(
 }
 
 /// Anybody may fetch a volfile, and would count in place of a mount that has none. So only addresses stay that a brick has let in,
-/// and root's clients on the nodes, which are noted by their uuids.
+/// and root's clients on the nodes, which are noted by their uuids, and clients that may reach the bricks from another address.
 fn drop_strangers(served: &mut BTreeSet<String>, mounts: &BTreeMap<NodeId, MountsByBrick>) {
     let is_let_in =
         |at: &String| mounts.values().flat_map(BTreeMap::values).any(|it| it.contains(at));
-    served.retain(|at| NodeId::parse(at).is_some() || is_let_in(at));
+    let elsewhere = BTreeSet::from_iter(
+        served.iter().filter_map(|at| Some(at.strip_suffix(OTHER_NETWORK)?.to_owned())),
+    );
+    served.retain(|at| NodeId::parse(at).is_some() || is_let_in(at) || elsewhere.contains(at));
 }
 
 fn names_of_away<'a>(cx: &PlanContext<'a>) -> impl Iterator<Item = &'a String> {

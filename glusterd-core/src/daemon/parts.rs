@@ -289,9 +289,13 @@ fn specs(local: Arc<LocalNode>, members: Arc<Members>, reports: mpsc::Sender<Dic
     let (store, converger) = (local.store.clone(), local.converger.clone());
     let (supervisor, node, holder) = (local.supervisor.clone(), local.clone(), converger.clone());
     MirrorSpecs {
-        has_mount: Arc::new(move |volume, ip| {
+        other_addresses: Arc::new({
+            let members = members.clone();
+            move |ip| members.other_addresses(ip)
+        }),
+        has_mount: Arc::new(move |volume, addresses| {
             let node = node.clone();
-            Box::pin(async move { node.has_mount_from(&volume, ip).await })
+            Box::pin(async move { node.has_mount_from(&volume, &addresses).await })
         }),
         host: local.host.clone(),
         mirror: converger.mirror().clone(),

@@ -81,6 +81,25 @@ impl Members {
         }
     }
 
+    /// Those of the one member that is known to be at `ip`, but for addresses that other nodes have too, as of a bridge for containers.
+    pub fn other_addresses(&self, ip: IpAddr) -> BTreeSet<IpAddr> {
+        let (view, own) = (self.store.view(), self.host.own_addresses().unwrap_or_default());
+        let (resolved, registered) = (self.resolved.lock(), self.registered.lock());
+        let of_peer = |peer: &Peer| -> BTreeSet<IpAddr> {
+            let named = peer.hostnames.iter().filter_map(|name| resolved.get(name)).flatten();
+            named.chain(registered.get(&peer.id).into_iter().flatten()).copied().collect()
+        };
+        let (there, others): (Vec<_>, Vec<_>) =
+            view.others().map(of_peer).partition(|it| it.contains(&ip));
+        let [addresses] = &there[..] else { return BTreeSet::new() };
+        let is_shared = |at: &IpAddr| own.contains(at) || others.iter().any(|it| it.contains(at));
+        addresses
+            .iter()
+            .copied()
+            .filter(|at| *at != ip && !at.is_loopback() && !is_shared(at))
+            .collect()
+    }
+
     /// Whether a name of this peer leads to the address. Members are answered by what is known.
     pub async fn is_at(&self, peer: &Peer, ip: IpAddr) -> bool {
         let is_known = {
@@ -164,15 +183,19 @@ impl Members {
     pub async fn keep(self: Arc<Members>) {
         let mut views = self.store.subscribe();
         loop {
-            let peers = views.borrow_and_update().view.peers.clone();
+            let view = views.borrow_and_update().view.clone();
+            let (peers, is_restricted) = (view.peers.clone(), restricts_clients(&view));
+            drop(view);
             let is_complete = self.look_up(&self.store.view()).await;
-            if !is_complete {
-                // They cannot be read any more when the coordination service is away.
+            if !is_complete || is_restricted {
+                // They cannot be read any more when the coordination service is away, or the member whose mounts come here.
                 self.read_registered().await;
             }
             let wait = if is_complete { LOOK_AGAIN } else { RETRY };
             // Most changes are none of the members.
-            let changed = views.wait_for(|versioned| versioned.view.peers != peers);
+            let changed = views.wait_for(|now| {
+                now.view.peers != peers || restricts_clients(&now.view) != is_restricted
+            });
             let changed = timeout(wait, changed).await.map(|changed| changed.is_ok());
             if changed == Ok(false) {
                 return;
@@ -206,6 +229,11 @@ impl Members {
         }
         is_complete
     }
+}
+
+/// Whether some volume does: mounts of the members may need its login then, at any of their addresses.
+fn restricts_clients(view: &View) -> bool {
+    view.volumes.values().any(|it| it.restricts_clients())
 }
 
 #[cfg(test)]

@@ -183,9 +183,11 @@ impl Mirror {
 
     /// The volfile as the view has it while its file cannot be written: on a full disk, for example. `None`: the file is right.
     pub fn unwritten(&self, view: &View, target: &VolfileTarget) -> Option<String> {
-        if !self.is_behind.load(Ordering::Relaxed) {
-            return None;
-        }
+        self.is_behind.load(Ordering::Relaxed).then(|| self.generated(view, target))?
+    }
+
+    /// The volfile as the view has it, before any filter. `None`: there is no such graph.
+    pub fn generated(&self, view: &View, target: &VolfileTarget) -> Option<String> {
         let facts = self.facts(view);
         let graph = match target {
             VolfileTarget::Volume { volume, spec, .. } => volgen::graph(volume, *spec, &facts),

@@ -4,22 +4,24 @@ use super::clients::ConnectedClient;
 use super::node::{LocalNode, no_such_volume};
 use super::request::FindMounts;
 use crate::health::{MountsByBrick, mounting_machines, rebalancing_machines};
-use crate::model::{NodeId, Refusal, Volume};
+use crate::model::{Brick, NodeId, Refusal, Volume};
 use crate::volgen::{Spec, VolfileTarget, lookup};
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
+/// Behind the address of a client that has called this daemon at another address than that of its bricks.
+pub const OTHER_NETWORK: &str = " on another network";
 /// Nodes with bricks that are asked for a machine's mounts: a mount is connected to all bricks.
 const ASKED_MAX: usize = 4;
 /// A brick has two seconds of it.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl LocalNode {
-    /// Whether a brick of the volume has a mount from this address. `None`: no brick answers.
-    pub async fn has_mount_from(&self, volume: &Volume, ip: IpAddr) -> Option<bool> {
+    /// Whether a brick of the volume has a mount from one of these addresses. `None`: no brick answers.
+    pub async fn has_mount_from(&self, volume: &Volume, addresses: &[IpAddr]) -> Option<bool> {
         let (view, name) = (self.store.view(), volume.name.as_str());
         let holders: BTreeSet<NodeId> = volume.bricks.iter().map(|brick| brick.node).collect();
         let mut holders = Vec::from_iter(holders);
@@ -32,12 +34,15 @@ impl LocalNode {
         };
         let asked =
             holders.into_iter().take(ASKED_MAX).map(|node| timeout(ANSWER_TIMEOUT, ask(node)));
-        let address = ip.to_canonical().to_string();
+        let addresses =
+            BTreeSet::from_iter(addresses.iter().map(|it| it.to_canonical().to_string()));
         let answers = join_all(asked).await.into_iter().flatten().flatten();
-        let has_mount =
-            answers.flat_map(MountsByBrick::into_values).map(|it| it.contains(&address)).max();
+        let has_mount = answers
+            .flat_map(MountsByBrick::into_values)
+            .map(|it| !it.is_disjoint(&addresses))
+            .max();
         if has_mount.is_none() {
-            tracing::warn!(volume = name, address, "no brick says whether it has that mount");
+            tracing::warn!(volume = name, ?addresses, "no brick says whether it has that mount");
         }
         has_mount
     }
@@ -61,12 +66,26 @@ impl LocalNode {
         Ok(join_all(asked).await.into_iter().flatten().flatten().collect())
     }
 
-    /// Addresses, and this node's uuid for clients that come by its socket or by loopback.
+    /// Addresses, and this node's uuid for clients that come by its socket or by loopback. Of a volume that restricts its clients,
+    /// an address is there once more with [`OTHER_NETWORK`] behind it if the bricks may see that client at another one.
     pub(super) async fn find_served(&self, volume: &str) -> BTreeSet<String> {
         let view = self.store.view();
         let is_restricted = view.volume(volume).is_some_and(|it| it.restricts_clients());
         let own = self.host.own_addresses().unwrap_or_default();
+        let of_bricks = match view.volume(volume).filter(|_| is_restricted) {
+            Some(volume) => self.addresses_of_bricks(volume).await,
+            None => None,
+        };
+        let is_elsewhere = |client: &ConnectedClient| {
+            of_bricks
+                .as_ref()
+                .zip(client.called)
+                .is_some_and(|(bricks, called)| !bricks.contains(&called.to_canonical()))
+        };
         let names = |client: ConnectedClient| match client.from.filter(|at| !at.is_loopback()) {
+            Some(at) if is_elsewhere(&client) => {
+                vec![at.to_string(), format!("{at}{OTHER_NETWORK}")]
+            }
             Some(at) => vec![at.to_string()],
             // Any user can fetch a volfile. Under these names he counts only if a brick has let this machine in.
             None if is_restricted && !client.is_root => own.iter().map(IpAddr::to_string).collect(),
@@ -74,6 +93,25 @@ impl LocalNode {
         };
         let (_, reached) = self.stranded_and_reached(volume).await;
         reached.into_iter().flat_map(names).collect()
+    }
+
+    /// Those at which clients call the volume's bricks on this node. Without bricks it has none, if other nodes' bricks go by second names.
+    /// `None`: nothing points to a second network.
+    async fn addresses_of_bricks(&self, volume: &Volume) -> Option<BTreeSet<IpAddr>> {
+        let view = self.store.view();
+        let hosts = BTreeSet::from_iter(volume.local_bricks(view.me).map(|(_, it)| &it.host));
+        if hosts.is_empty() {
+            let has_second_name = |brick: &Brick| {
+                view.peers
+                    .get(&brick.node)
+                    .is_some_and(|it| it.hostnames.first() != Some(&brick.host))
+            };
+            return volume.bricks.iter().all(has_second_name).then(BTreeSet::new);
+        }
+        let found = try_join_all(hosts.into_iter().map(|host| self.host.addresses(host)));
+        let found = timeout(ANSWER_TIMEOUT, found).await.ok()?.ok()?.into_iter().flatten();
+        let found = found.map(|it| it.to_canonical()).filter(|it| !it.is_loopback());
+        Some(BTreeSet::from_iter(found)).filter(|it| !it.is_empty())
     }
 
     /// Addresses of the volume's clients that are connected and hear nothing from this daemon.

@@ -58,8 +58,8 @@ pub trait VolfileSource: Send + Sync + 'static {
     async fn spec(&self, id: &str, from: &Connection, op_version_max: u32)
     -> Option<ServedVolfile>;
 
-    /// `HOST:PORT` of every other member that is alive: where clients may go when we are gone.
-    fn servers(&self) -> Vec<String>;
+    /// `HOST:PORT` of every other member that is alive: where the clients of that volfile may go when we are gone.
+    fn servers(&self, id: &str) -> Vec<String>;
 
     fn volume_id(&self, volume: &str) -> Option<Uuid>;
 
@@ -102,6 +102,7 @@ impl Handshake {
         }
         let name = asked.key.strip_prefix('/').unwrap_or(&asked.key);
         let versions = op_versions(&asked.xdata).ok_or(ENOENT)?;
+        let _turn = from.turn_to_fetch(name).await;
         let spec = match self.supported(from, name, asked, versions).await? {
             Some(spec) => spec,
             None => {
@@ -114,7 +115,8 @@ impl Handshake {
         if let Some(pid_file) = spec.pid_file {
             extra.set_str("pidfile", pid_file);
         }
-        let mut servers = if spec.is_served_elsewhere { self.source.servers() } else { Vec::new() };
+        let mut servers =
+            if spec.is_served_elsewhere { self.source.servers(&asked.key) } else { Vec::new() };
         // A client that has come by loopback goes on connecting from there. It would turn to another machine when this
         // daemon restarts, fail for ever, and hear of no change any more.
         if from.peer().ip().is_some_and(|ip| ip.to_canonical().is_loopback()) {
@@ -285,6 +287,8 @@ mod tests {
         reports: Mutex<Vec<Dict>>,
         /// Only then there is `late`.
         caught_up: Mutex<bool>,
+        /// For `changing`, whose first text takes a second.
+        fetches: Mutex<u8>,
     }
 
     const ID: Uuid = Uuid::from_u128(0xa548_e816_de1c_465f_a93b_0801_92af_cc59);
@@ -301,8 +305,11 @@ mod tests {
 
         async fn spec(&self, id: &str, from: &Connection, _: u32) -> Option<ServedVolfile> {
             let pid_file = (id == "shd/v1").then(|| "/run/v1-shd.pid".to_owned());
+            if id == "changing" && std::mem::replace(&mut *self.fetches.lock(), 1) == 0 {
+                tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            }
             let late = id == "late" && *self.caught_up.lock();
-            let known = late || ["v1", "/v1", "shd/v1"].contains(&id);
+            let known = late || ["v1", "/v1", "shd/v1", "changing"].contains(&id);
             known.then(|| ServedVolfile {
                 text: format!("volume {:?}\n", from.peer()).into_bytes(),
                 pid_file,
@@ -310,7 +317,7 @@ mod tests {
             })
         }
 
-        fn servers(&self) -> Vec<String> {
+        fn servers(&self, _: &str) -> Vec<String> {
             self.servers.clone()
         }
 
@@ -367,6 +374,19 @@ mod tests {
         assert_eq!(getspec(Fixed::default(), "/v1", versions(1, 100_000)).await, expected);
         // Of a volume that this node did not know before it caught up.
         assert_eq!(getspec(Fixed::default(), "late", versions(1, 100_000)).await, expected);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn answers_for_one_volfile_keep_their_order() {
+        let (program, from) = (Handshake::new(Arc::new(Fixed::default())), here());
+        let answered = Mutex::new(Vec::new());
+        let fetch = async |number: u8, key: &str| {
+            let asked = GetspecReq { flags: 0, key: key.into(), xdata: versions(1, 100_000) };
+            program.getspec(&from, asked).await;
+            answered.lock().push(number);
+        };
+        tokio::join!(fetch(1, "changing"), fetch(2, "changing"), fetch(3, "v1"));
+        assert_eq!(*answered.lock(), [3, 1, 2]);
     }
 
     #[tokio::test]

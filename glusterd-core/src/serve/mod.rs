@@ -21,6 +21,7 @@ pub mod handshake;
 pub mod join;
 pub mod keepalive;
 pub mod listener;
+mod logins;
 pub mod operators;
 pub mod origin;
 pub mod ping;

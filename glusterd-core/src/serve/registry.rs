@@ -7,14 +7,15 @@
 //! client, xlators/mgmt/glusterd/src/glusterd-handshake.c:896-990.
 
 use super::origin::{Origin, OtherEnd};
+use crate::model::Credentials;
 use crate::rpc::callback::CallbackProc;
 use crate::supervise::ports::ConnectionId;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use tokio::sync::Notify;
+use std::sync::{Arc, Weak};
+use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio_util::sync::CancellationToken;
 
 /// Different callbacks that may wait for one peer.
@@ -71,6 +72,10 @@ struct Inner {
     peer: ConnectionPeer,
     other_end: OtherEnd,
     facts: Mutex<ClientFacts>,
+    /// The last login that it was given as a client on another member.
+    login: Mutex<Option<Credentials>>,
+    /// By the key of the volfile that is being fetched.
+    fetches: Mutex<BTreeMap<String, Weak<tokio::sync::Mutex<()>>>>,
     has_spoken: AtomicBool,
     callbacks: Mutex<VecDeque<(CallbackProc, Vec<u8>)>>,
     called: Notify,
@@ -88,6 +93,8 @@ impl Connection {
             peer,
             other_end: other_end.into(),
             facts: Mutex::default(),
+            login: Mutex::default(),
+            fetches: Mutex::default(),
             has_spoken: AtomicBool::new(false),
             callbacks: Mutex::default(),
             called: Notify::new(),
@@ -123,6 +130,26 @@ impl Connection {
 
     pub fn set_facts(&self, facts: ClientFacts) {
         *self.0.facts.lock() = facts;
+    }
+
+    pub(super) fn knows(&self, login: &Credentials) -> bool {
+        self.0.login.lock().as_ref() == Some(login)
+    }
+
+    pub(super) fn note_known(&self, login: &Credentials) {
+        *self.0.login.lock() = Some(login.clone());
+    }
+
+    /// Waits until its earlier requests for that volfile have their answers. A process keeps the text that comes last.
+    pub(super) async fn turn_to_fetch(&self, key: &str) -> OwnedMutexGuard<()> {
+        let turns = {
+            let mut fetches = self.0.fetches.lock();
+            fetches.retain(|_, turns| turns.strong_count() > 0);
+            let turns = fetches.get(key).and_then(Weak::upgrade).unwrap_or_default();
+            fetches.insert(key.to_owned(), Arc::downgrade(&turns));
+            turns
+        };
+        turns.lock_owned().await
     }
 
     /// Whether it is one of root's processes on this machine that has sent nothing. The snapshot daemon hears of

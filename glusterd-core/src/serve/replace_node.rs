@@ -8,7 +8,9 @@ use crate::cli::REFUSES_ROOT_DEVICE;
 use crate::model::{Brick, Kind, Layout, NodeId, Refusal, SHARED_STORAGE, Volume, VolumeSnapshot};
 use crate::store::View;
 use crate::store::history::{ChangeAuthor, Difference, HistoryEntry};
+use coord_api::last_addresses;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use utoipa::IntoParams;
 
@@ -59,6 +61,7 @@ impl Commands {
     ) -> Result<NodeReplacement, Refusal> {
         let view = self.engine.store().view();
         let ReplacementPlan { mut steps, obstacle } = plan(&view, old, new)?;
+        refuse_other_network(&view, old, new).await?;
         // A name that is mistyped must not pass for that of a node that has been replaced: the node would be switched off next.
         if member(&view, old).is_none() && !was_detached(&self.history(None).await?, old) {
             return Err(no_member(old));
@@ -87,6 +90,24 @@ struct ReplacementPlan {
 fn member(view: &View, name: &str) -> Option<NodeId> {
     let is_named = |names: &[String]| names.iter().any(|known| known == name);
     view.peers.values().find(|peer| is_named(&peer.hostnames)).map(|peer| peer.id)
+}
+
+/// The new bricks go by the name `new`. Clients that reach the old ones on a network for storage may not reach that.
+async fn refuse_other_network(view: &View, old: &str, new: &str) -> Result<(), Refusal> {
+    let Some(from) = member(view, old) else { return Ok(()) };
+    let bricks = view.volumes.values().flat_map(|volume| volume.local_bricks(from));
+    let hosts = BTreeSet::from_iter(bricks.map(|(_, it)| it.host.as_str()).filter(|it| *it != old));
+    for host in hosts {
+        if let (Ok(named), Ok(of_bricks)) = tokio::join!(last_addresses(old), last_addresses(host))
+            && !named.iter().any(|at| at.is_loopback() || of_bricks.contains(at))
+        {
+            return Err(Refusal::staged(format!(
+                "Bricks of {old} go by {host}, which is another address of it, as on a network for storage. Give that name, and the one of \
+                 {new} on the same network. If its bricks are on several, 'gluster volume replace-brick' puts each where you want it"
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn no_member(name: &str) -> Refusal {
@@ -245,6 +266,18 @@ mod tests {
             (Err(no), Err(part)) => assert!(no.text.contains(part), "{}", no.text),
             (got, want) => panic!("{got:?}, not {want:?}"),
         }
+    }
+
+    #[tokio::test]
+    async fn bricks_stay_on_their_network() {
+        let mut copied = volume("v", &["/a", "/b"]);
+        (copied.bricks[1].node, copied.bricks[1].host) = (OTHER, "10.1.0.2".to_owned());
+        let mut view = with_other(view(vec![copied]));
+        let names = ["10.0.0.2", "10.1.0.2"].map(String::from).into();
+        Arc::make_mut(&mut view.peers).get_mut(&OTHER).unwrap().hostnames = names;
+        let no = refuse_other_network(&view, "10.0.0.2", "new").await.unwrap_err();
+        assert!(no.text.contains("go by 10.1.0.2"), "{no:?}");
+        refuse_other_network(&view, "10.1.0.2", "new").await.unwrap();
     }
 
     #[test]

@@ -5,44 +5,36 @@
 //!
 //! Anybody gets a volume's volfile for clients, as from stock. Those of bricks and daemons hold the login
 //! that no volume refuses, so they are for root on this machine. Other members get none: their users have
-//! their address too, and their bricks and daemons ask nobody but the daemon beside them.
-//!
-//! Other users of this machine have its address and not its rights. They get the volfile with the login only
-//! where the bricks would turn their programs away without it, as they do with stock: a virtual machine that
-//! runs as a user of its own has to find its disk. The same goes for other members that have the volume mounted: their mounts come here when their
-//! own daemon restarts, and without the login they would unmount themselves at the next change.
+//! their address too, and their bricks and daemons ask nobody but the daemon beside them. `logins.rs` has the exceptions for clients.
 
 use super::handshake::{ServedVolfile, SnapshotRow, VolfileSource};
 use super::origin::Origin;
 use super::registry::Connection;
 use super::volfile_rules::{
-    VolfileReader, brick_of, is_internal, is_open_to, is_open_to_all, is_served_elsewhere,
+    VolfileReader, brick_of, is_internal, is_served_elsewhere, other_servers,
 };
 use crate::host::Host;
 use crate::membership::AddressOwner;
 use crate::mirror::Mirror;
 use crate::model::{NodeId, OP_VERSION_10, Release, Volume, VolumeSnapshot, daemon_port};
-use crate::options::{admits_to_directory, directory_host_names};
 use crate::rpc::Dict;
 use crate::store::View;
 use crate::supervise::volfile_ending;
 use crate::volgen::{self, VolfileTarget};
 use async_trait::async_trait;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, mpsc};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tracing::{debug, info, warn};
 use uuid::Uuid;
 
 /// Far above the volfile of the largest volume.
 const VOLFILE_BYTES_MAX: u64 = 32 << 20;
-/// For finding out from which of its addresses this machine reaches the bricks, and where a name of `auth.allow` leads.
-const WAYS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A node that has just started has caught up with the coordination service by then.
 const OUTDATED_TIMEOUT: Duration = Duration::from_secs(10);
@@ -62,9 +54,12 @@ pub type CatchUp = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 /// Whether a machine of the pool is at an address.
 pub type FindAddressOwner = Arc<dyn Fn(IpAddr) -> BoxFuture<'static, AddressOwner> + Send + Sync>;
 
-/// Whether the bricks of a volume have a mount from an address, if they say.
+/// The other addresses of the member that is known to be at an address.
+pub type FindOtherAddresses = Arc<dyn Fn(IpAddr) -> BTreeSet<IpAddr> + Send + Sync>;
+
+/// Whether the bricks of a volume have a mount from one of the addresses, if they say.
 pub type FindMount =
-    Arc<dyn Fn(Arc<Volume>, IpAddr) -> BoxFuture<'static, Option<bool>> + Send + Sync>;
+    Arc<dyn Fn(Arc<Volume>, Vec<IpAddr>) -> BoxFuture<'static, Option<bool>> + Send + Sync>;
 
 /// Why the clients of a volume get no volfile from this node, whose uuid comes first.
 pub type WhyOutdated =
@@ -86,6 +81,7 @@ pub struct MirrorSpecs {
     pub why_outdated: WhyOutdated,
     pub is_growing: IsGrowing,
     pub address_owner: FindAddressOwner,
+    pub other_addresses: FindOtherAddresses,
     pub has_mount: FindMount,
     /// Takes what rebalance processes say; when it is full a report is lost, which costs
     /// nothing: they are asked for their status too.
@@ -101,29 +97,6 @@ impl MirrorSpecs {
         match own.filter(|(volume, _)| !volume.is_shared_storage()) {
             Some((_, brick)) => self.leads_to(&brick.host, ip).await,
             None => false,
-        }
-    }
-
-    /// A name that is not resolved in time leads nowhere.
-    async fn leads_to(&self, name: &str, ip: IpAddr) -> bool {
-        let found = timeout(WAYS_TIMEOUT, self.host.addresses(name)).await;
-        matches!(found, Ok(Ok(addresses)) if addresses.contains(&ip))
-    }
-
-    /// Whether the asker is on a machine of the pool. In doubt it is not.
-    async fn is_of_pool(&self, ip: IpAddr) -> bool {
-        match (self.address_owner)(ip).await {
-            AddressOwner::Member => true,
-            AddressOwner::Foreign => false,
-            AddressOwner::Unclear(member) => {
-                warn!(
-                    %ip,
-                    member,
-                    "a volfile with the pool's own login is kept from an address that may be this \
-                     member's: its host name cannot be resolved here"
-                );
-                false
-            }
         }
     }
 
@@ -161,7 +134,7 @@ impl MirrorSpecs {
             while waits() {
                 sleep(OUTDATED_PAUSE).await;
             }
-            let target = self.target(id, self.reader(from).await).await?;
+            let target = self.target(id, from).await?;
             let text = self.text(&target, self.locate(&target).0, op_version_max).await?;
             if !waits() {
                 return Some((target, text));
@@ -188,7 +161,8 @@ impl MirrorSpecs {
     }
 
     /// What the id means for this reader, if it is for him.
-    async fn target(&self, id: &str, reader: VolfileReader) -> Option<VolfileTarget> {
+    async fn target(&self, id: &str, from: &Connection) -> Option<VolfileTarget> {
+        let reader = self.reader(from).await;
         let target = self.look_up(id, reader == VolfileReader::Root)?;
         let is_for_reader = match reader {
             VolfileReader::Root => true,
@@ -204,16 +178,8 @@ impl MirrorSpecs {
         let needs_login = match reader {
             VolfileReader::Root => false,
             VolfileReader::User => !self.is_admitted(volume).await,
-            VolfileReader::Remote(ip) => {
-                matches!(spec, volgen::Spec::Client { .. })
-                    && !is_open_to(volume, ip)
-                    && self.is_of_pool(ip).await
-                    // Its mount of a directory needs no login, which would open all others.
-                    && !self.has_directory_for(volume, ip).await
-                    // Guests and containers have a member's address too. In doubt a mount that writes must not end; a
-                    // snapshot has none, and most of the time no brick that could answer.
-                    && (self.has_mount)(volume.clone(), ip).await.unwrap_or(volume.snapshot.is_none())
-            }
+            VolfileReader::Remote(_) if !matches!(spec, volgen::Spec::Client { .. }) => false,
+            VolfileReader::Remote(ip) => self.member_needs_login(volume, from, ip).await,
         };
         if needs_login { self.look_up(id, true) } else { Some(target) }
     }
@@ -225,35 +191,6 @@ impl MirrorSpecs {
             false => volgen::lookup(&view.volumes, id, trusted),
         };
         found.or_else(|| renamed(&view, id).filter(|_| trusted))
-    }
-
-    /// Whether all bricks let clients of this machine in without the volume's login.
-    async fn is_admitted(&self, volume: &Volume) -> bool {
-        if is_open_to_all(volume) {
-            return true;
-        }
-        let hosts: BTreeSet<&str> = volume.bricks.iter().map(|brick| &*brick.host).collect();
-        let found = async {
-            for host in hosts {
-                for brick in self.host.addresses(host).await? {
-                    // Where no way leads no client goes.
-                    let Ok(own) = self.host.address_towards(brick).await else { continue };
-                    if !is_open_to(volume, own) {
-                        return Ok(false);
-                    }
-                }
-            }
-            io::Result::Ok(true)
-        };
-        matches!(timeout(WAYS_TIMEOUT, found).await, Ok(Ok(true)))
-    }
-
-    /// Whether `auth.allow` lets the client into a directory.
-    async fn has_directory_for(&self, volume: &Volume, client: IpAddr) -> bool {
-        let allow = volume.options.value("auth.allow").unwrap_or_default();
-        let lookups: Vec<_> =
-            directory_host_names(allow).map(|name| self.leads_to(name, client)).collect();
-        admits_to_directory(allow, client) || join_all(lookups).await.contains(&true)
     }
 
     /// A brick of release 10 that starts or still runs where 11 is installed: it does not know all
@@ -279,22 +216,24 @@ impl MirrorSpecs {
         op_version_max: u32,
     ) -> Option<Vec<u8>> {
         let without_file = self.for_former_release(target, op_version_max);
-        if let Some(text) = without_file.or_else(|| self.mirror.unwritten(&(self.view)(), target)) {
-            let (mirror, _turn) = (self.mirror.clone(), FILTER_TURN.lock().await);
-            let text = tokio::task::spawn_blocking(move || mirror.filtered(path.as_ref(), text));
-            return Some(text.await.ok()?.into_bytes());
-        }
-        match self.host.read(&path, VOLFILE_BYTES_MAX).await {
-            Ok(text) => Some(text),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                debug!(path, "a volfile that is not written yet");
-                None
-            }
-            Err(error) => {
-                warn!(path, %error, "cannot read a volfile");
-                None
-            }
-        }
+        let text = match without_file.or_else(|| self.mirror.unwritten(&(self.view)(), target)) {
+            Some(text) => text,
+            None => match self.host.read(&path, VOLFILE_BYTES_MAX).await {
+                Ok(text) => return Some(text),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                    debug!(path, "a volfile that is not written yet");
+                    return None;
+                }
+                // A running client that gets none does not ask again, and would miss the change.
+                Err(error) => {
+                    warn!(path, %error, "a volfile cannot be read, and is made anew for the one who asks");
+                    self.mirror.generated(&(self.view)(), target)?
+                }
+            },
+        };
+        let (mirror, _turn) = (self.mirror.clone(), FILTER_TURN.lock().await);
+        let text = tokio::task::spawn_blocking(move || mirror.filtered(path.as_ref(), text));
+        Some(text.await.ok()?.into_bytes())
     }
 
     fn locate(&self, target: &VolfileTarget) -> (String, Option<String>) {
@@ -359,11 +298,15 @@ impl VolfileSource for MirrorSpecs {
         Some(ServedVolfile { text, pid_file, is_served_elsewhere: is_served_elsewhere(&target) })
     }
 
-    fn servers(&self) -> Vec<String> {
+    fn servers(&self, id: &str) -> Vec<String> {
+        let volume = match self.look_up(id, false) {
+            Some(VolfileTarget::Volume { volume, .. }) => Some(volume),
+            _ => None,
+        };
+        let bricks = volume.as_ref().map_or(&[][..], |it| &it.bricks);
         let view = (self.view)();
-        let alive = view.others().filter(|peer| view.alive.contains(&peer.id));
-        alive
-            .filter_map(|peer| peer.hostnames.first())
+        other_servers(&view, bricks)
+            .iter()
             .map(|host| format!("{host}:{}", daemon_port()))
             .collect()
     }
@@ -496,6 +439,7 @@ mod tests {
                 why_outdated: Arc::new(|_, _| Box::pin(async { None })),
                 is_growing: Arc::new(|_| false),
                 address_owner,
+                other_addresses: Arc::new(|_| BTreeSet::new()),
                 has_mount: Arc::new(|_, _| Box::pin(async { Some(false) })),
                 reports,
             },
@@ -639,6 +583,41 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_volfile_that_cannot_be_read_is_made_anew() {
+        let (source, _) = source(&[]).await;
+        let too_long = vec![b'x'; VOLFILE_BYTES_MAX as usize + 1];
+        source
+            .host
+            .write("/var/lib/glusterd/vols/v1/trusted-v1.tcp-fuse.vol", &too_long)
+            .await
+            .unwrap();
+        let served = source.spec("v1", &socket(), OP_VERSION_10).await.unwrap();
+        assert!(served.text.starts_with(b"volume v1-client-0\n"));
+    }
+
+    #[tokio::test]
+    async fn a_member_keeps_the_login_that_its_mount_needs_at_another_address() {
+        let mut volume = volume();
+        volume.options.set("auth.allow", "10.0.0.2");
+        let files = ["v1.tcp-fuse.vol", "trusted-v1.tcp-fuse.vol"];
+        let (mut source, _) = source_of(volume, &files).await;
+        let storage: IpAddr = "10.1.0.2".parse().unwrap();
+        source.other_addresses = Arc::new(move |_| [storage].into());
+        let mut gets_login = async |from: &Connection, has_mount: Option<bool>| {
+            source.has_mount = Arc::new(move |_, at| {
+                assert_eq!(at, [storage]);
+                Box::pin(async move { has_mount })
+            });
+            source.spec("v1", from, OP_VERSION_10).await.unwrap().text.starts_with(b"trusted")
+        };
+        let mount = tcp("10.0.0.2");
+        assert!(!gets_login(&mount, None).await, "nothing says that it needs one");
+        assert!(gets_login(&mount, Some(true)).await);
+        assert!(gets_login(&mount, Some(false)).await, "its bricks have just started");
+        assert!(!gets_login(&tcp("10.0.0.2"), Some(false)).await);
+    }
+
+    #[tokio::test]
     async fn a_self_heal_daemon_learns_its_pid_file() {
         let (source, _) = source(&["v1-shd.vol"]).await;
         let spec = source.spec("shd/v1", &socket(), OP_VERSION_10).await.unwrap();
@@ -648,7 +627,7 @@ mod tests {
     #[tokio::test]
     async fn the_image_is_asked_for_the_rest() {
         let (source, mut heard) = source(&[]).await;
-        assert_eq!(source.servers(), ["h3:24007"]);
+        assert_eq!(source.servers("v1"), ["h3:24007"]);
         assert_eq!(source.client_op_version("v1"), Some(70200));
         assert_eq!(source.client_op_version("v1.vm.d-b0"), None);
         assert_eq!(source.volume_id("v1"), Some(Uuid::from_u128(7)));

@@ -4,6 +4,7 @@
 
 use crate::model::{Brick, Volume};
 use crate::options::admits;
+use crate::store::View;
 use crate::volgen::{self, VolfileTarget};
 use std::net::IpAddr;
 
@@ -29,6 +30,20 @@ pub(super) fn is_served_elsewhere(target: &VolfileTarget) -> bool {
     use volgen::Spec::{Client, GfproxyClient};
     matches!(target, VolfileTarget::Volume { volume, spec: Client { .. } | GfproxyClient, .. }
         if !volume.is_shared_storage())
+}
+
+/// Host names of the other members that are up, for a client of these bricks. It may reach no other network than theirs, and stays
+/// for good with the last server that it has tried. So members with bricks come last, and are named as their bricks are.
+pub(super) fn other_servers<'a>(view: &'a View, bricks: &'a [Brick]) -> Vec<&'a String> {
+    let (mut servers, mut with_bricks) = (Vec::new(), Vec::new());
+    for peer in view.others().filter(|peer| view.alive.contains(&peer.id)) {
+        match bricks.iter().find(|brick| brick.node == peer.id) {
+            Some(brick) => with_bricks.push(&brick.host),
+            None => servers.extend(peer.hostnames.first()),
+        }
+    }
+    servers.extend(with_bricks);
+    servers
 }
 
 pub(super) fn is_open_to_all(volume: &Volume) -> bool {

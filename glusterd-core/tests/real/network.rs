@@ -215,6 +215,90 @@ fn a_mount_of_a_node_keeps_its_login_at_another_daemon() {
     must(field.node(2), without_login);
 }
 
+/// The machine with the number `n` calls the nodes' second addresses from one of its own.
+fn add_storage_address(machine: &Sandbox, n: usize) {
+    let routes = format!(
+        "ip addr add 10.9.{n}.9/24 dev eth0 && for to in 1 2 3; do [ $to = {n} ] || \
+         ip route add 10.9.$to.9 via 10.9.{n}.1 src 10.9.{n}.9 || exit; done"
+    );
+    assert_eq!(machine.sh(&routes).exit, 0);
+}
+
+/// The nodes are known by their usual names first. The bricks of the volume `v` are at second addresses, which call each other alone.
+fn with_network_for_storage() -> Field {
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    for n in field.all() {
+        add_storage_address(field.node(n), n);
+        field.start(n);
+    }
+    field.form_pool(3);
+    for (from, other) in [(1, 2), (1, 3), (2, 1)] {
+        field.must(from, &format!("peer probe 10.9.{other}.9"));
+    }
+    field.must(1, "volume create v replica 3 10.9.{1,2,3}.9:/srv/b/v force");
+    field
+}
+
+/// A mount stays for good with the last server that it has tried.
+#[test]
+fn a_mount_that_reaches_the_network_for_storage_alone_goes_on_to_another_daemon() {
+    let field = with_network_for_storage();
+    field.must(1, "volume start v");
+    let client = &field.client;
+    let mount = "for n in 1 2 3; do ip route add unreachable 10.9.$n.2; done; mount -t glusterfs 10.9.1.9:/v /mnt/m";
+    assert_eq!(client.sh(mount).exit, 0);
+    let writer = Writer::begin(client);
+    field.node(1).end("TERM");
+    field.until("node1 is missed", SETTLE, |field| field.connected(2) == 1);
+    let set = "volume set v performance.write-behind off";
+    field.until(set, SETTLE, |field| field.gluster(2, set).exit == 0);
+    field.until("the mount has the change", SETTLE, |_| {
+        let volfile = client.sh("ls /mnt/m/ > /dev/null && cat /mnt/m/.meta/graphs/active/volfile");
+        volfile.exit == 0 && !volfile.out.contains("performance/write-behind")
+    });
+    writer.end(client);
+}
+
+/// The daemon and the bricks see the mount at different addresses.
+#[test]
+fn bricks_are_added_beside_a_mount_that_uses_two_networks() {
+    let field = with_network_for_storage();
+    field.must(1, "volume set v auth.allow '10.9.*'");
+    field.must(1, "volume start v");
+    let client = &field.client;
+    add_storage_address(client, CLIENT);
+    field.mount("v");
+    let writer = Writer::begin(client);
+    field.must(1, "volume add-brick v 10.9.{1,2,3}.9:/srv/b/w");
+    writer.end(client);
+}
+
+/// Daemons are called at the nodes' first addresses, which are allowed, and bricks at the second ones, which are not.
+#[test]
+fn a_mount_of_a_node_keeps_its_login_with_a_network_for_storage() {
+    let field = with_network_for_storage();
+    field.must(1, &format!("volume set v auth.allow {}", [1, 2, 3].map(address).join(",")));
+    field.must(1, "volume start v");
+    let node = field.node(3);
+    assert_eq!(
+        node.sh("mount -t glusterfs -o backup-volfile-servers=node1 node3:/v /mnt/m").exit,
+        0
+    );
+    let writer = Writer::begin(node);
+    node.end("TERM");
+    field.until("the mount has gone on", SETTLE, |_| {
+        node.read("/var/log/glusterfs/mnt-m.log").contains("connecting to next volfile server")
+    });
+    field.start(3);
+    field.must(1, "volume set v performance.write-behind off");
+    field.until("the mount has the change", SETTLE, |_| {
+        assert!(node.sh("grep -q node3:/v /proc/mounts").exit == 0, "the mount has ended");
+        let volfile = node.sh("ls /mnt/m/ > /dev/null && cat /mnt/m/.meta/graphs/active/volfile");
+        volfile.exit == 0 && !volfile.out.contains("performance/write-behind")
+    });
+    writer.end(node);
+}
+
 const ASK_AS_MEMBER: &str = "
 def ask(procedure, source_port):
     to = socket.create_connection(('node1', 24007), 20, ('', source_port))
