@@ -285,6 +285,8 @@ async fn the_restarted_master_of_two_notices_a_backup_that_is_written_over_its_f
     while !pool.folder(2).join("marker").exists() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
+    // It is admitted a moment later.
+    tokio::time::sleep(Duration::from_secs(2)).await;
     pool.stop(&[1]).await;
     pool.open(&[1]).await;
     pool.agrees(&[]).await;

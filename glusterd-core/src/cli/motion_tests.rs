@@ -679,6 +679,7 @@ fn a_file_that_has_not_moved_is_found_behind_many_that_have() {
 fn no_copy_leaves_while_one_that_runs_does_not_show_its_root() {
     let nodes = ScriptedNodes::new(|at, asked| match asked {
         NodeRequest::GetBrickRoot(_) if at == node(2) => NodeResponse::Silent("no answer".into()),
+        NodeRequest::MarkBricks(_) => panic!("the checks have passed"),
         _ => respond(at, asked),
     });
     let op = replace("GF_REPLACE_OP_COMMIT_FORCE", "h1:/b0", "h1:/new");
