@@ -10,11 +10,12 @@ use super::hosts::HostTable;
 use super::peers::NO_QUORUM;
 use crate::membership::{member, without_master};
 use crate::model::{Brick, NodeId, PeerState, Refusal};
-use crate::ops::{Access, AwaitGone, Commit, Operation, PlanContext};
-use crate::options::MASTERS;
+use crate::ops::{Access, AwaitGone, Commit, NodeError, Operation, PlanContext, TellTime};
+use crate::options::{MASTERS, master_names};
 use crate::rpc::Dict;
 use crate::store::{Edit, Pool, View};
 use async_trait::async_trait;
+use std::collections::BTreeSet;
 
 mod code {
     pub const QUORUM: i32 = 5;
@@ -115,6 +116,38 @@ impl DetachPeer {
     }
 }
 
+/// The built-in store would not let it go, and the pool could not be changed once its machine is switched off.
+fn refuse_needed_master(
+    view: &View,
+    up: &BTreeSet<NodeId>,
+    node: NodeId,
+    host: &str,
+) -> Result<(), Refusal> {
+    let after = without_master(view, node);
+    let named = after
+        .as_ref()
+        .unwrap_or(&view.global)
+        .options
+        .value(MASTERS)
+        .into_iter()
+        .flat_map(master_names);
+    let mut staying =
+        Vec::from_iter(named.filter_map(|name| member(view, name)).filter(|it| *it != node));
+    let mut masters = staying.len();
+    if staying.is_empty() {
+        staying = view.others().map(|it| it.id).filter(|it| *it != node).chain([view.me]).collect();
+        // The store takes one, three or five of them, and those that are up first.
+        masters = [5, 3].into_iter().find(|count| *count <= staying.len()).unwrap_or(1);
+    }
+    if !up.contains(&node) || staying.iter().filter(|it| up.contains(it)).count() * 2 > masters {
+        return Ok(());
+    }
+    Err(Refusal::handler(format!(
+        "Without {host} too few nodes would be up to change the configuration. Start those that are down, or detach them first."
+    ))
+    .with_errno(code::FRIEND_DOWN))
+}
+
 #[async_trait]
 impl Operation for DetachPeer {
     fn access(&self) -> Access {
@@ -125,6 +158,12 @@ impl Operation for DetachPeer {
         let hosts = HostTable::look_up(cx, std::slice::from_ref(&self.host)).await?;
         let node = self.who(cx.view, &hosts)?;
         self.check(cx.view, node)?;
+        if cx.node.built_in_store && cx.view.alive.contains(&node) {
+            // A node that has just died keeps its session for some seconds.
+            let answers = cx.ask_all(cx.alive(), TellTime).await.into_iter();
+            let up = answers.filter(|(_, it)| !it.as_ref().is_err_and(NodeError::is_silence));
+            refuse_needed_master(cx.view, &up.map(|(node, _)| node).collect(), node, &self.host)?;
+        }
         let mut global = (*cx.view.global).clone();
         global.options.remove(MASTERS);
         let mut edits =
@@ -164,6 +203,28 @@ mod tests {
         check("other", &[twin], Some(OTHER));
         check("other", &[], None);
         check(&twin.to_string(), &[], Some(twin));
+    }
+
+    #[test]
+    fn no_node_leaves_that_the_quorum_of_the_others_needs() {
+        // A letter for each node beside this one, `u` if it is up. The first of them leaves.
+        let check = |others: &str, may_go: bool| {
+            let mut view = sample::with_other(sample::view(vec![]));
+            let like = std::sync::Arc::make_mut(&mut view.peers).remove(&OTHER).unwrap();
+            let id = |at: usize| NodeId(uuid::Uuid::from_u128(100 + at as u128));
+            for (at, state) in others.chars().enumerate() {
+                let peer = crate::model::Peer { id: id(at), ..like.clone() };
+                std::sync::Arc::make_mut(&mut view.peers).insert(peer.id, peer);
+                view.alive.extend((state == 'u').then_some(id(at)));
+            }
+            assert_eq!(
+                refuse_needed_master(&view, &view.alive, id(0), "h").is_ok(),
+                may_go,
+                "{others}"
+            );
+        };
+        ["u", "ud", "uud", "uudd", "ddu", "uuudd"].iter().for_each(|it| check(it, true));
+        ["udd", "uuddd"].iter().for_each(|it| check(it, false));
     }
 
     #[test]

@@ -233,3 +233,21 @@ fn silent_connections_keep_no_member_out() {
     stranger.kill().ok();
     stranger.wait().ok();
 }
+
+/// The store would keep it as a master, and two of the three members could change nothing once it is switched off.
+#[test]
+fn no_master_is_detached_whom_the_others_need_for_their_quorum() {
+    let field = Field::pool(Plan::of(Backend::Local, 4), 4);
+    field.await_masters();
+    field.each(&[1, 4], |node| field.kill(node));
+    field.until("the detach is refused", SETTLE, |field| {
+        let done = field.gluster(3, "peer detach node2 force");
+        assert_ne!(done.exit, 0, "{done:?}");
+        done.err.contains("too few nodes would be up")
+    });
+    field.must(3, "peer detach node1 force");
+    field.must(3, "peer detach node2 force");
+    field.kill(2);
+    let set = "volume set all cluster.server-quorum-ratio 51";
+    field.until(set, SETTLE, |field| field.gluster(3, set).exit == 0);
+}
