@@ -627,7 +627,12 @@ mod tests {
     #[tokio::test]
     async fn the_image_is_asked_for_the_rest() {
         let (source, mut heard) = source(&[]).await;
-        assert_eq!(source.servers("v1"), ["h3:24007"]);
+        assert!(source.servers("v1").is_empty(), "its bricks go by a second name");
+        for (at, host, want) in [(ME, "h1", "h3:24007"), (3, "storage3", "storage3:24007")] {
+            let bricks = [0, 1].map(|n| Brick { node: node(at), host: host.into(), ..brick(n) });
+            let (source, _) = source_of(Volume { bricks: bricks.into(), ..volume() }, &[]).await;
+            assert_eq!(source.servers("v1"), [want]);
+        }
         assert_eq!(source.client_op_version("v1"), Some(70200));
         assert_eq!(source.client_op_version("v1.vm.d-b0"), None);
         assert_eq!(source.volume_id("v1"), Some(Uuid::from_u128(7)));

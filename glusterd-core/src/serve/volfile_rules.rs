@@ -2,7 +2,7 @@
 //!
 //! Pure. `specs` finds out who asks.
 
-use crate::model::{Brick, Volume};
+use crate::model::{Brick, Peer, Volume};
 use crate::options::admits;
 use crate::store::View;
 use crate::volgen::{self, VolfileTarget};
@@ -33,17 +33,16 @@ pub(super) fn is_served_elsewhere(target: &VolfileTarget) -> bool {
 }
 
 /// Host names of the other members that are up, for a client of these bricks. It may reach no other network than theirs, and stays
-/// for good with the last server that it has tried. So members with bricks come last, and are named as their bricks are.
+/// for good with the last server that it has heard of. So they are the names of the bricks; members without bricks are named
+/// only if all bricks are on this node and go by its first name.
 pub(super) fn other_servers<'a>(view: &'a View, bricks: &'a [Brick]) -> Vec<&'a String> {
-    let (mut servers, mut with_bricks) = (Vec::new(), Vec::new());
-    for peer in view.others().filter(|peer| view.alive.contains(&peer.id)) {
-        match bricks.iter().find(|brick| brick.node == peer.id) {
-            Some(brick) => with_bricks.push(&brick.host),
-            None => servers.extend(peer.hostnames.first()),
-        }
-    }
-    servers.extend(with_bricks);
-    servers
+    let own = view.peers.get(&view.me).and_then(|me| me.hostnames.first());
+    let names_all = bricks.iter().all(|brick| brick.node == view.me && Some(&brick.host) == own);
+    let name = |peer: &'a Peer| match names_all {
+        true => peer.hostnames.first(),
+        false => bricks.iter().find(|brick| brick.node == peer.id).map(|brick| &brick.host),
+    };
+    view.others().filter(|peer| view.alive.contains(&peer.id)).filter_map(name).collect()
 }
 
 pub(super) fn is_open_to_all(volume: &Volume) -> bool {
