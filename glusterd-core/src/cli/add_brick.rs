@@ -11,7 +11,7 @@ use super::former_bricks::{
 };
 use super::graphs::VolumeGraphs;
 use super::missing_mounts::{
-    await_stranded_mounts, refuse_cut_off_mounts, refuse_mounts_without_server,
+    FORCE_GOES_ON, await_stranded_mounts, refuse_cut_off_mounts, refuse_mounts_without_server,
 };
 use super::motion::{blame_new, by_node, expect_new, mark_new, refuse_former_task};
 use super::root_attributes::copy_root_attributes;
@@ -269,7 +269,7 @@ impl Operation for AddBrick {
         let wanted = self.wanted(volume, &layout, &hosts);
         let found = wanted.check_hosts(cx).await?;
         await_stranded_mounts(cx, volume).await;
-        refuse_cut_off_mounts(cx, volume, self.force).await?;
+        refuse_cut_off_mounts(cx, volume, (!self.force).then_some(FORCE_GOES_ON)).await?;
         if raises && !self.force {
             self.check_up(cx, volume).await?;
         }

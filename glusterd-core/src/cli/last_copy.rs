@@ -4,7 +4,7 @@
 //! has crashed may be started again.
 
 use super::common::PoolStatus;
-use super::new_copies::{copies_that_count, empty_copies};
+use super::new_copies::{copies_that_count, empty_copies, lacking_names};
 use crate::host::FragmentVersions;
 use crate::model::{Brick, Kind, Layout, NodeId, Refusal, Volume, daemon_port};
 use crate::ops::{
@@ -141,12 +141,22 @@ pub async fn refuse_lost_quorum(
         Kind::Replicate => format!("set {} cluster.quorum-type none", volume.name),
         Kind::Disperse => format!("reset {} disperse.quorum-count", volume.name),
     };
-    let set = set_of(volume, at).map(|(_, brick)| brick);
+    let set = Vec::from_iter(set_of(volume, at).map(|(_, brick)| brick));
     // A brick runs on without its daemon, but the mounts' next graph does not find its port.
-    let mut up: Vec<bool> = set.map(|brick| status.is_online(brick) == Some(true)).collect();
+    let mut up: Vec<bool> = set.iter().map(|brick| status.is_online(brick) == Some(true)).collect();
     let has_quorum = |up: &[bool]| volume.layout.has_client_quorum(&volume.options, up);
     let had_quorum = has_quorum(&up);
+    // A file needs a quorum of the copies that have its name.
+    let lacking = match volume.layout.kind == Kind::Replicate && had_quorum && up[at % leaf] {
+        true => {
+            let running = set.iter().zip(&up).filter(|(_, up)| **up).map(|(brick, _)| *brick);
+            lacking_names(cx, &Vec::from_iter(running)).await
+        }
+        false => BTreeSet::new(),
+    };
     up[at % leaf] = false;
+    let lacks_bricks = !has_quorum(&up);
+    up.iter_mut().zip(&set).for_each(|(up, brick)| *up &= !lacking.contains(&brick.id));
     if !had_quorum || has_quorum(&up) {
         return Ok(());
     }
@@ -154,9 +164,16 @@ pub async fn refuse_lost_quorum(
     if !has_mounts(cx, volume, leaving).await {
         return Ok(());
     }
+    let remedy = match lacks_bricks {
+        true => format!(
+            "Start the other nodes, their glusterd and their bricks (gluster volume start {name} force)"
+        ),
+        false => format!(
+            "Another copy lacks files: wait until 'gluster volume heal {name} info' lists nothing"
+        ),
+    };
     Err(Refusal::staged(format!(
-        "Without brick {brick} its set has no quorum, and mounts would fail until the new brick is healed. Start the other nodes, their glusterd and their bricks \
-         (gluster volume start {name} force), or do without a quorum until then: gluster volume {way_around}. \
+        "Without brick {brick} its set has no quorum, and mounts would fail until the new brick is healed. {remedy}, or do without a quorum until then: gluster volume {way_around}. \
          To go on all the same, stop it first: gluster volume reset-brick {name} {brick} start"
     )))
 }

@@ -27,6 +27,8 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// A refusal names so many machines.
 const NAMED_MAX: usize = 5;
 
+pub const FORCE_GOES_ON: &str = "'force' goes on without them.";
+
 /// A set of bricks at which fewer machines have mounts than at another one.
 #[derive(Debug, PartialEq)]
 struct MissedSet<'a> {
@@ -121,30 +123,31 @@ pub async fn await_mounts_at_sets(cx: &PlanContext<'_>, volume: &Volume, positio
     tracing::warn!(volume = %volume.name, "some mounts do not reach all bricks that stay, and may lose their quorum");
 }
 
-/// Waits for mounts that no daemon serves: ten seconds, and without `force` until the command is 45 seconds old. Those of a member that is
-/// away do not come back in that time.
+/// Waits for mounts that no daemon serves: ten seconds, and if there is a `way_around` until the command is 45 seconds old. Those of a member
+/// that is away do not come back in that time. `way_around`: the sentence that ends a refusal; `None` if the command goes on regardless.
 ///
 /// # Errors
-/// All members are there, some mounts have a connection to none of them, and `force` is not given.
+/// All members are there, and some mounts have a connection to none of them.
 pub async fn refuse_cut_off_mounts(
     cx: &PlanContext<'_>,
     volume: &Volume,
-    force: bool,
+    way_around: Option<&str>,
 ) -> Result<(), Refusal> {
     if !volume.is_started() || names_of_away(cx).next().is_some() {
         return Ok(());
     }
-    let left = if force { Duration::ZERO } else { SILENCE_TIME.saturating_sub(cx.begun.elapsed()) };
+    let left =
+        way_around.map_or(Duration::ZERO, |_| SILENCE_TIME.saturating_sub(cx.begun.elapsed()));
     let found = lasting(cx, volume, left.max(NEW_BRICK_TIME), surely_unserved).await;
     let Some(machines) = found else { return Ok(()) };
-    if force {
+    let Some(way_around) = way_around else {
         tracing::warn!(volume = %volume.name, machines, "mounts may not hear of the change of bricks");
         return Ok(());
-    }
+    };
     Err(Refusal::staged(format!(
         "Mounts of {} on {machines} seem to have no connection to a glusterd, and would not hear of this change: they would miss \
          files, fail, or leave a new copy without what they write. Let them reach their server of volfiles at its port again, or \
-         mount anew. 'force' goes on without them.",
+         mount anew. {way_around}",
         volume.name
     )))
 }
@@ -168,7 +171,7 @@ pub async fn refuse_mounts_without_server(
             tracing::warn!(volume = %volume.name, machines, "mounts may not hear of the new bricks");
             return Ok(());
         }
-        None => (first.clone(), "'force' goes on without them."),
+        None => (first.clone(), FORCE_GOES_ON),
     };
     Err(Refusal::staged(format!(
         "Mounts of {} on {machines} seem to have no connection to a glusterd that is in the pool now, and would not hear of the new \

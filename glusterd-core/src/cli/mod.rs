@@ -40,6 +40,7 @@ mod remove_brick;
 mod remove_layout;
 mod rename_node;
 mod replace_brick;
+mod replacement_marks;
 mod replication;
 mod replication_workers;
 mod reset;

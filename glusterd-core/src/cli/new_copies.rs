@@ -4,7 +4,8 @@
 
 use super::common::{PoolStatus, unanswered};
 use crate::model::{Brick, Refusal, Volume};
-use crate::ops::{GetBrickRoot, PlanContext};
+use crate::ops::{FindLackingNames, GetBrickRoot, PlanContext};
+use std::collections::BTreeSet;
 
 /// What the root of a running brick notes.
 pub struct EmptyCopies<'v> {
@@ -46,6 +47,16 @@ pub async fn empty_copies<'v>(
         })
     });
     Ok(notes.collect())
+}
+
+/// `running`: bricks of one set. The ids of those that lack names which another one has, as a new copy does until all folders are healed.
+pub async fn lacking_names(cx: &PlanContext<'_>, running: &[&Brick]) -> BTreeSet<String> {
+    let look = |brick: &&Brick| {
+        let others = running.iter().filter(|it| it.id != brick.id).map(|it| it.id.clone());
+        (brick.node, FindLackingNames { path: brick.path.clone(), ids: others.collect() })
+    };
+    let found = cx.ask_each(running.iter().map(look).collect()).await;
+    found.into_iter().filter_map(|(_, it)| it.ok()).flatten().collect()
 }
 
 /// Of the ids `serving`, those of the copies of which one must have each file of the brick `leaving`. None: all are empty.

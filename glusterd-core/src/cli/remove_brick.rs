@@ -10,8 +10,8 @@ use super::folder_attributes::refuse_lost_attributes;
 use super::hosts::find_bricks;
 use super::last_copy::{refuse_last_copies, refuse_quorum_of_fewer, status_of_sets};
 use super::missing_mounts::{
-    await_mounts_at_sets, await_stranded_mounts, refuse_cut_off_mounts, refuse_missing_mounts,
-    refuse_mounts_of_absent_member,
+    FORCE_GOES_ON, await_mounts_at_sets, await_stranded_mounts, refuse_cut_off_mounts,
+    refuse_missing_mounts, refuse_mounts_of_absent_member,
 };
 use super::motion::{new_task, refuse_former_task, refuse_unfit_clients};
 use super::remove_layout::{Leaving, layout_after, leaving};
@@ -276,14 +276,14 @@ impl Operation for RemoveBrick {
                 self.check_commit(cx.view, volume, &leaving)?;
                 refuse_unmoved_files(cx, volume, &leaving.positions).await?;
                 refuse_lost_attributes(cx, volume, &leaving.positions).await?;
-                refuse_cut_off_mounts(cx, volume, false).await?;
+                refuse_cut_off_mounts(cx, volume, Some(FORCE_GOES_ON)).await?;
                 refuse_mounts_of_absent_member(cx, volume).await?;
                 refuse_lost_votes(cx, volume, &leaving.positions).await?;
                 self.remove(volume, &leaving)
             }
             RemovalAction::Force => {
                 refuse_renumbered_locks(volume, &leaving.positions)?;
-                refuse_cut_off_mounts(cx, volume, true).await?;
+                refuse_cut_off_mounts(cx, volume, None).await?;
                 await_mounts_at_sets(cx, volume, &leaving.positions).await;
                 let status = status_of_sets(cx, volume, &leaving.positions).await?;
                 refuse_last_copies(cx, volume, &status, &leaving.positions).await?;

@@ -7,9 +7,7 @@
 //! `glusterd_brick_op_prerequisites` (v10.3).
 
 use super::bricks::{PlacedBrick, WantedBricks};
-use super::common::{
-    self, CommandArgs, PRE_VALIDATION, PoolStatus, blamed, handler_volume, unanswered,
-};
+use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, blamed, handler_volume};
 use super::corrupted_files::refuse_last_intact;
 use super::former_bricks::{
     refuse_arbiters_as_copies, refuse_former_files, refuse_former_fragments, refuse_left_links,
@@ -20,14 +18,13 @@ use super::last_copy::{
     refuse_last_copies, refuse_lost_quorum, refuse_needed_fragments, set_of, status_of_sets,
 };
 use super::missing_mounts::{
-    await_mounts_at_sets, await_stranded_mounts, refuse_mounts_of_old_brick,
+    await_mounts_at_sets, await_stranded_mounts, refuse_cut_off_mounts, refuse_mounts_of_old_brick,
 };
-use super::motion::{blame_new, blame_request, mark_new, refuse_former_task};
+use super::motion::refuse_former_task;
+use super::replacement_marks::{mark_replacement, mark_reset};
 use super::replication::refuse_while_replicating;
 use crate::model::{Brick, BrickSpec, DefragStatus, Kind, Refusal, Volume, overlaps};
-use crate::ops::{
-    Access, Commit, JoiningBricks, NodeRequest, Operation, PlanContext, RetireBrick, SuspendBrick,
-};
+use crate::ops::{Access, Commit, JoiningBricks, Operation, PlanContext, RetireBrick};
 use crate::rpc::Dict;
 use crate::supervise::lost_disk;
 use async_trait::async_trait;
@@ -272,6 +269,8 @@ impl ReplaceBrick {
         }
         let after = self.after(volume, at, &placed);
         self.check_contents(&after, at, &placed)?;
+        // It may wait, so it comes before the look at the bricks. Its way around would switch the checks for lost files off, so it refuses last.
+        let cut_off = refuse_mounts_without_daemon(cx, volume, old).await;
         await_mounts_at_sets(cx, volume, &[at]).await;
         let status = status_of_sets(cx, volume, &[at]).await?;
         self.check_sources(volume, &status, at)?;
@@ -279,70 +278,37 @@ impl ReplaceBrick {
         refuse_needed_fragments(cx, volume, &status, at).await?;
         refuse_last_intact(cx, volume, &status, &[at]).await?;
         refuse_lost_quorum(cx, volume, &status, at).await?;
+        cut_off?;
         if placed.node != old.node {
             refuse_mounts_of_old_brick(cx, volume, old).await?;
         }
-        let is_lasting = self.mark(cx, &after, old, placed).await?;
-        let last = if is_lasting { None } else { Some(blame_again(cx, &after, at)?) };
+        let last = match self.resets() {
+            true => mark_reset(cx, &after, old, placed, self.force()).await.map(|()| None)?,
+            false => mark_replacement(cx, &after, old, placed).await?,
+        };
         let new_bricks = Some(JoiningBricks { volume: after.clone(), positions: [at].into() });
         Ok(Some(Commit { new_bricks, last, ..Commit::next_version(after) }))
     }
-
-    /// Marks the new brick as the volume's, and a copy as empty. `false`: the old copy may run on, and have that mark undone.
-    async fn mark(
-        &self,
-        cx: &PlanContext<'_>,
-        after: &Volume,
-        old: &Brick,
-        placed: PlacedBrick,
-    ) -> Result<bool, Refusal> {
-        let is_copy = after.layout.kind == Kind::Replicate;
-        let blame = || blame_new(cx, after, vec![old.id.clone()], true);
-        if is_copy && self.resets() {
-            // The volume has this brick already: once it is marked it can be started, also if this command is cut off.
-            blame().await?;
-        }
-        mark_new(cx, after, &[placed], is_copy, self.force()).await?;
-        if !is_copy || self.resets() {
-            return Ok(true);
-        }
-        let is_stopped = cx.view.alive.contains(&old.node) && {
-            // A node that cannot mount refuses before a brick is stopped.
-            blame_new(cx, after, vec![], true).await?;
-            self.suspend(cx, old).await?
-        };
-        blame().await?;
-        Ok(is_stopped)
-    }
-
-    /// While the old brick runs it answers for the new one: healing finds it whole, and forgets what the new one lacks.
-    /// Returns whether it has ended.
-    async fn suspend(&self, cx: &PlanContext<'_>, old: &Brick) -> Result<bool, Refusal> {
-        let suspend = SuspendBrick { volume: self.volume.clone(), path: old.path.clone() };
-        match cx.ask(old.node, suspend).await {
-            Err(error) if error.is_silence() => Err(unanswered(old, &error, "")),
-            Err(error) => {
-                let (volume, why) = (&self.volume, error.text());
-                tracing::warn!(volume, why, "the new brick is marked while the old one runs");
-                Ok(false)
-            }
-            Ok(()) => Ok(true),
-        }
-    }
 }
 
-/// Marks the new copy at position `at` once more, when the healing daemons have left the old one.
-fn blame_again(
+/// They would be left with one copy less. A brick that is down has to be replaceable, and they do without it already.
+async fn refuse_mounts_without_daemon(
     cx: &PlanContext<'_>,
-    after: &Volume,
-    at: usize,
-) -> Result<(NodeRequest, String), Refusal> {
-    let (name, new) = (&after.name, &after.bricks[at]);
-    let text = format!(
-        "The brick is replaced, but {} may not be healed until you give 'gluster volume heal {name} full'.",
-        new.spec()
+    volume: &Volume,
+    old: &Brick,
+) -> Result<(), Refusal> {
+    if !cx.view.alive.contains(&old.node) {
+        return Ok(());
+    }
+    let status = PoolStatus::ask(cx, vec![old.node], volume.name.as_str(), false).await;
+    if !status.is_ok_and(|status| status.is_online(old) == Some(true)) {
+        return Ok(());
+    }
+    let (name, brick) = (&volume.name, old.spec());
+    let way_around = format!(
+        "To go on all the same, stop the brick first: gluster volume reset-brick {name} {brick} start"
     );
-    Ok((blame_request(cx, after, vec![new.id.clone()], true)?.into(), text))
+    refuse_cut_off_mounts(cx, volume, Some(&way_around)).await
 }
 
 /// The other bricks with data of the same subvolume that do not run, if too few run to heal the one at `at`. Else none.

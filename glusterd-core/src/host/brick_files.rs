@@ -35,6 +35,9 @@ pub trait BrickFiles {
     /// files wait to be healed to look at all of them.
     async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>>;
 
+    /// Those of the ids whose bricks lack names in some folder of this brick.
+    async fn lacking_names(&self, path: &str, ids: &[String]) -> io::Result<BTreeSet<String>>;
+
     /// The gfids of up to 1,000 files that the scrubber has found corrupted.
     async fn corrupted_files(&self, path: &str) -> io::Result<BTreeSet<Uuid>>;
 

@@ -85,6 +85,26 @@ pub(super) fn unhealed_file(brick: &str, ids: &[String]) -> io::Result<Option<Uu
     none_found
 }
 
+/// Those of the ids whose bricks lack names in some folder, as far as the first 100,000 entries of the index tell.
+pub(super) fn lacking_names(brick: &str, ids: &[String]) -> io::Result<BTreeSet<String>> {
+    let mut lacking = BTreeSet::new();
+    for gfid in indexed(brick)?.take(EXAMINED_MAX) {
+        let gfid = gfid?;
+        // A new copy is marked as lacking everything, also if there is nothing.
+        if gfid == ROOT && matches!(file_of_volume(brick, None), Ok(None)) {
+            continue;
+        }
+        let path = path_of(brick, gfid);
+        lacking.extend(
+            ids.iter().filter(|id| missed_changes(&path, id).is_ok_and(|it| it.entries)).cloned(),
+        );
+        if lacking.len() == ids.len() {
+            break;
+        }
+    }
+    Ok(lacking)
+}
+
 /// The ids of the copies that have missed a change of a file in the index, and why there may be more of them, if so.
 pub(super) fn blamed_copies(brick: &str) -> io::Result<(BTreeSet<String>, Option<String>)> {
     let (mut blamed, mut doubt) = (BTreeSet::new(), None);

@@ -48,6 +48,11 @@ impl BrickFiles for RealHost {
         blocking(move || brick_entries::first_lacking_attribute(&brick, &folders)).await
     }
 
+    async fn lacking_names(&self, path: &str, ids: &[String]) -> io::Result<BTreeSet<String>> {
+        let (path, ids) = (path.to_owned(), ids.to_vec());
+        blocking(move || heal_index::lacking_names(&path, &ids)).await
+    }
+
     async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>> {
         let (path, ids) = (path.to_owned(), ids.to_vec());
         blocking(move || heal_index::unhealed_file(&path, &ids)).await

@@ -4,8 +4,8 @@
 
 use super::node::{LocalNode, no_such_volume};
 use super::request::{
-    CallService, FindConflict, FindLackingAttribute, FindOpenFile, FindPresent, FindUnhealed,
-    GetFragmentVersions, ListEntries, ResumeBrick, SuspendBrick,
+    CallService, FindConflict, FindLackingAttribute, FindLackingNames, FindOpenFile, FindPresent,
+    FindUnhealed, GetFragmentVersions, ListEntries, ResumeBrick, SuspendBrick,
 };
 use super::response::RebalanceState;
 use crate::host::{EntryPage, FragmentVersions, VolumeIdCheck};
@@ -150,6 +150,14 @@ impl LocalNode {
         let found = self.host.unhealed_file(&asked.path, &asked.ids).await;
         let gfid = found.map_err(|error| Refusal::staged(crate::host::reason(&error)))?;
         Ok(gfid.map(|gfid| gfid.to_string()))
+    }
+
+    pub(super) async fn find_lacking_names(
+        &self,
+        asked: &FindLackingNames,
+    ) -> Result<BTreeSet<String>, Refusal> {
+        let found = self.host.lacking_names(&asked.path, &asked.ids).await;
+        found.map_err(|error| Refusal::staged(crate::host::reason(&error)))
     }
 
     pub(super) async fn find_corrupted(&self, brick: &str) -> Result<BTreeSet<String>, Refusal> {

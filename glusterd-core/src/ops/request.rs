@@ -207,6 +207,8 @@ requests! {{
     ExpectBricks: ExpectBricks { paths: Vec<String>, } -> ();
     /// Name a file of this brick of which the bricks with these ids all may lack something. None, if `reset-brick` has stopped it.
     FindUnhealed: FindUnhealed { path: String, ids: Vec<String>, } -> Option<String>;
+    /// Name those of the ids whose bricks lack names in some folder of this brick.
+    FindLackingNames: FindLackingNames { path: String, ids: Vec<String>, } -> BTreeSet<String>;
     /// Name the gfids of files of this brick that the scrubber has found corrupted.
     FindCorrupted: FindCorrupted { path: String, } -> BTreeSet<String>;
     /// Which versions do these fragments of a dispersed brick have? Without `gfids`: those that other bricks may lack.

@@ -83,6 +83,7 @@ impl LocalNode {
             NodeRequest::FindStranded(r) => response(r, Ok(self.find_stranded(&r.volume).await)),
             NodeRequest::FindRebalance(r) => response(r, self.find_rebalance(&r.volume).await),
             NodeRequest::FindRebalancing(r) => response(r, self.find_rebalancing(&r.volume).await),
+            NodeRequest::FindLackingNames(r) => response(r, self.find_lacking_names(r).await),
             NodeRequest::FindUnhealed(r) => response(r, self.find_unhealed(r).await),
             NodeRequest::FindCorrupted(r) => response(r, self.find_corrupted(&r.path).await),
             NodeRequest::FragmentVersions(r) => response(r, self.fragment_versions(r).await),

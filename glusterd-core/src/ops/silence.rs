@@ -24,6 +24,7 @@ pub(super) fn bounded(request: &NodeRequest, until: Instant) -> Instant {
         | NodeRequest::OptionFacts(_)
         | NodeRequest::TellClients(_)
         | NodeRequest::FindUnhealed(_)
+        | NodeRequest::FindLackingNames(_)
         | NodeRequest::FindCorrupted(_)
         | NodeRequest::FragmentVersions(_)
         | NodeRequest::FindOpenFile(_)

@@ -289,6 +289,10 @@ impl BrickFiles for MortalHost {
         self.host.first_lacking_attribute(brick, of).await
     }
 
+    async fn lacking_names(&self, path: &str, ids: &[String]) -> io::Result<BTreeSet<String>> {
+        self.host.lacking_names(path, ids).await
+    }
+
     async fn unhealed_file(&self, path: &str, ids: &[String]) -> io::Result<Option<Uuid>> {
         self.host.unhealed_file(path, ids).await
     }

@@ -795,6 +795,24 @@ fn no_file_moves_while_a_mount_has_lost_its_daemon_for_good() {
     assert!(refused.exit != 0 && is_told, "{refused:?}");
 }
 
+/// The mount would be left with two copies, and fail after the next replacement.
+#[test]
+fn no_running_brick_is_replaced_while_a_mount_has_lost_its_daemon_for_good() {
+    let field = with_mounted("volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    let writer = Writer::begin(&field.client);
+    field.close_port_from(CLIENT, 24007);
+    field.node(1).end("TERM");
+    field.start(1);
+    field.until("a change is possible", SETTLE, |field| {
+        field.gluster(1, "volume set v user.a b").exit == 0
+    });
+    let replace = "volume replace-brick v node3:/srv/b/v node3:/srv/b/new commit force";
+    refused(&field, replace, "no connection to a glusterd, and would not hear");
+    field.must(1, "volume reset-brick v node3:/srv/b/v start");
+    field.must(1, replace);
+    writer.end(&field.client);
+}
+
 /// On this node the other one's name leads to the loopback, so the mount that marks the brick never answers.
 #[test]
 fn a_daemon_that_is_killed_while_it_marks_a_brick_leaves_its_store_free() {
@@ -1080,6 +1098,25 @@ fn with_second_copy_behind() -> Field {
     must(&field.client, "echo new > /mnt/m/d/file && umount /mnt/m");
     field.must(1, "volume start v force");
     field
+}
+
+/// Files would be on one of three bricks, and mounts could not open them.
+#[test]
+fn no_second_copy_is_replaced_under_a_mount_while_the_first_lacks_files() {
+    let field = with_mounted("volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume set v cluster.self-heal-daemon off");
+    must(&field.client, "mkdir /mnt/m/d && tee /mnt/m/d/{1..20} <<< x");
+    let writer = Writer::begin(&field.client);
+    field.must(1, "volume replace-brick v node2:/srv/b/v node2:/srv/b/new commit force");
+    let replace = "volume replace-brick v node3:/srv/b/v node3:/srv/b/new commit force";
+    refused(&field, replace, "Another copy lacks files");
+    field.must(1, "volume set v cluster.self-heal-daemon on");
+    field.until(replace, MOVED, |field| {
+        field.gluster(1, "volume heal v");
+        field.gluster(1, replace).exit == 0
+    });
+    must(&field.client, "cat /mnt/m/d/{1..20}");
+    writer.end(&field.client);
 }
 
 /// The new copy is blamed for the root alone, and the one that was down for the files alone.

@@ -36,6 +36,10 @@ impl BrickFiles for FakeHost {
         self.fs.device(brick).map(|_| None)
     }
 
+    async fn lacking_names(&self, path: &str, _: &[String]) -> io::Result<BTreeSet<String>> {
+        self.fs.device(path).map(|_| BTreeSet::new())
+    }
+
     async fn unhealed_file(&self, path: &str, _: &[String]) -> io::Result<Option<Uuid>> {
         self.fs.device(path).map(|_| None)
     }

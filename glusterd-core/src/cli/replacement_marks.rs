@@ -1,0 +1,71 @@
+//! Marks a brick that takes another one's place as the volume's, and a copy as empty, in an order that a cut does no harm in.
+
+use super::bricks::PlacedBrick;
+use super::common::unanswered;
+use super::motion::{blame_new, blame_request, mark_new};
+use crate::model::{Brick, Kind, Refusal, Volume};
+use crate::ops::{NodeRequest, PlanContext, SuspendBrick};
+
+/// For a brick that comes back where `old` was, which is stopped. `after`: the volume with it.
+///
+/// # Errors
+/// A node refuses, or does not respond.
+pub async fn mark_reset(
+    cx: &PlanContext<'_>,
+    after: &Volume,
+    old: &Brick,
+    placed: PlacedBrick,
+    force: bool,
+) -> Result<(), Refusal> {
+    let is_copy = after.layout.kind == Kind::Replicate;
+    if is_copy {
+        // The volume has this brick already: once it is marked it can be started, also if this command is cut off.
+        blame_new(cx, after, vec![old.id.clone()], true).await?;
+    }
+    mark_new(cx, after, &[placed], is_copy, force).await
+}
+
+/// For a brick in another place than `old`. While an old copy runs it answers for the new one: healing finds it whole, and forgets what
+/// the new one lacks. If it cannot be stopped, this returns the commit's last step, which marks the new one once more.
+///
+/// # Errors
+/// A node refuses, or does not respond.
+pub async fn mark_replacement(
+    cx: &PlanContext<'_>,
+    after: &Volume,
+    old: &Brick,
+    placed: PlacedBrick,
+) -> Result<Option<(NodeRequest, String)>, Refusal> {
+    let (is_copy, new) = (after.layout.kind == Kind::Replicate, placed.spec.clone());
+    mark_new(cx, after, &[placed], is_copy, true).await?;
+    if !is_copy {
+        return Ok(None);
+    }
+    let is_stopped = cx.view.alive.contains(&old.node) && {
+        // A node that cannot mount refuses before a brick is stopped.
+        blame_new(cx, after, vec![], true).await?;
+        suspend(cx, after, old).await?
+    };
+    blame_new(cx, after, vec![old.id.clone()], true).await?;
+    if is_stopped {
+        return Ok(None);
+    }
+    let text = format!(
+        "The brick is replaced, but {new} may not be healed until you give 'gluster volume heal {} full'.",
+        after.name
+    );
+    Ok(Some((blame_request(cx, after, vec![old.id.clone()], true)?.into(), text)))
+}
+
+/// Returns whether the brick has ended.
+async fn suspend(cx: &PlanContext<'_>, volume: &Volume, old: &Brick) -> Result<bool, Refusal> {
+    let suspend = SuspendBrick { volume: volume.name.to_string(), path: old.path.clone() };
+    match cx.ask(old.node, suspend).await {
+        Err(error) if error.is_silence() => Err(unanswered(old, &error, "")),
+        Err(error) => {
+            tracing::warn!(volume = %volume.name, why = error.text(), "the new brick is marked while the old one runs");
+            Ok(false)
+        }
+        Ok(()) => Ok(true),
+    }
+}
