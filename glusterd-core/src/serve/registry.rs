@@ -9,12 +9,13 @@
 use super::origin::{Origin, OtherEnd};
 use crate::model::Credentials;
 use crate::rpc::callback::CallbackProc;
+use crate::supervise::Turns;
 use crate::supervise::ports::ConnectionId;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio_util::sync::CancellationToken;
 
@@ -75,7 +76,7 @@ struct Inner {
     /// The last login that it was given as a client on another member.
     login: Mutex<Option<Credentials>>,
     /// By the key of the volfile that is being fetched.
-    fetches: Mutex<BTreeMap<String, Weak<tokio::sync::Mutex<()>>>>,
+    fetches: Turns<String>,
     has_spoken: AtomicBool,
     callbacks: Mutex<VecDeque<(CallbackProc, Vec<u8>)>>,
     called: Notify,
@@ -94,7 +95,7 @@ impl Connection {
             other_end: other_end.into(),
             facts: Mutex::default(),
             login: Mutex::default(),
-            fetches: Mutex::default(),
+            fetches: Turns::default(),
             has_spoken: AtomicBool::new(false),
             callbacks: Mutex::default(),
             called: Notify::new(),
@@ -142,14 +143,7 @@ impl Connection {
 
     /// Waits until its earlier requests for that volfile have their answers. A process keeps the text that comes last.
     pub(super) async fn turn_to_fetch(&self, key: &str) -> OwnedMutexGuard<()> {
-        let turns = {
-            let mut fetches = self.0.fetches.lock();
-            fetches.retain(|_, turns| turns.strong_count() > 0);
-            let turns = fetches.get(key).and_then(Weak::upgrade).unwrap_or_default();
-            fetches.insert(key.to_owned(), Arc::downgrade(&turns));
-            turns
-        };
-        turns.lock_owned().await
+        self.0.fetches.take(&key.to_owned()).await
     }
 
     /// Whether it is one of root's processes on this machine that has sent nothing. The snapshot daemon hears of
