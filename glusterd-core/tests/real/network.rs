@@ -172,17 +172,9 @@ fn bricks_and_logins_are_the_pools_own() {
     must(&field.client, &format!("{LOGINS}\nassert not shown('10.9.1.2', 'shd/v')"));
 }
 
-/// The node's address is not allowed, so its mount depends on the volume's login.
-#[test]
-fn a_mount_of_a_node_keeps_its_login_at_another_daemon() {
-    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
-    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
-    let allow = format!("'/({}),/other(node2|gone.invalid)'", address(CLIENT));
-    field.must(1, &format!("volume set v auth.allow {allow}"));
-    field.must(1, "volume start v");
+/// The mount of node3 goes on to another daemon, and has to outlast a change of its translators.
+fn restart_and_change_the_graph(field: &Field) {
     let node = field.node(3);
-    let mounted = node.sh("mount -t glusterfs node3:/v /mnt/m");
-    assert_eq!(mounted.exit, 0, "{mounted:?}");
     node.end("TERM");
     field.until("the mount has gone on", SETTLE, |_| {
         node.read("/var/log/glusterfs/mnt-m.log").contains("connecting to next volfile server")
@@ -194,6 +186,20 @@ fn a_mount_of_a_node_keeps_its_login_at_another_daemon() {
         assert!(node.sh("grep -q node3:/v /proc/mounts").exit == 0, "{}", field.logs());
         volfile.exit == 0 && !volfile.out.contains("performance/write-behind")
     });
+}
+
+/// The node's address is not allowed, so its mount depends on the volume's login.
+#[test]
+fn a_mount_of_a_node_keeps_its_login_at_another_daemon() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    let allow = format!("'/({}),/other(node2|gone.invalid)'", address(CLIENT));
+    field.must(1, &format!("volume set v auth.allow {allow}"));
+    field.must(1, "volume start v");
+    let node = field.node(3);
+    let mounted = node.sh("mount -t glusterfs node3:/v /mnt/m");
+    assert_eq!(mounted.exit, 0, "{mounted:?}");
+    restart_and_change_the_graph(&field);
     Writer::begin(node).end(node);
 
     // Neither a stranger gets the login, nor a member that has no mount.
@@ -285,17 +291,7 @@ fn a_mount_of_a_node_keeps_its_login_with_a_network_for_storage() {
         0
     );
     let writer = Writer::begin(node);
-    node.end("TERM");
-    field.until("the mount has gone on", SETTLE, |_| {
-        node.read("/var/log/glusterfs/mnt-m.log").contains("connecting to next volfile server")
-    });
-    field.start(3);
-    field.must(1, "volume set v performance.write-behind off");
-    field.until("the mount has the change", SETTLE, |_| {
-        assert!(node.sh("grep -q node3:/v /proc/mounts").exit == 0, "the mount has ended");
-        let volfile = node.sh("ls /mnt/m/ > /dev/null && cat /mnt/m/.meta/graphs/active/volfile");
-        volfile.exit == 0 && !volfile.out.contains("performance/write-behind")
-    });
+    restart_and_change_the_graph(&field);
     writer.end(node);
 }
 
