@@ -58,7 +58,7 @@ pub trait VolfileSource: Send + Sync + 'static {
     async fn spec(&self, id: &str, from: &Connection, op_version_max: u32)
     -> Option<ServedVolfile>;
 
-    /// `HOST:PORT` of every other member that is alive: where the clients of that volfile may go when we are gone.
+    /// `HOST:PORT` of other members that are alive, where the clients of that volfile may go when we are gone.
     fn servers(&self, id: &str) -> Vec<String>;
 
     fn volume_id(&self, volume: &str) -> Option<Uuid>;
