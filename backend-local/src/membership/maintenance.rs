@@ -179,6 +179,7 @@ impl Maintenance {
         } else {
             *self.store.data_problem.lock() = None;
         }
+        self.promote_third_master(&masters).await?;
         self.retire_surplus_master(&masters, &lost).await
     }
 
@@ -352,6 +353,19 @@ impl Maintenance {
         let Some(name) = gone else { return Ok(false) };
         tracing::warn!(name, "a master is away: another node takes its place");
         self.c.txn(Txn::new().put(&own_key("lost", name)?, "")).await.map(|_| true)
+    }
+
+    /// Two masters would both have to be up. So the leader gives the third one its vote, which cannot ask for it while it is away.
+    async fn promote_third_master(&self, masters: &[String]) -> Result<()> {
+        let Some(node) = self.leader().filter(|_| masters.len() >= 3) else { return Ok(()) };
+        let (voters, others): (Vec<_>, Vec<_>) =
+            node.members().into_iter().partition(|it| it.votes);
+        let is_missing =
+            |name: &String| masters.contains(name) && voters.iter().all(|it| it.info.name != *name);
+        match others.iter().find(|it| voters.len() == 2 && is_missing(&it.info.name)) {
+            Some(third) => node.promote(third.node).await,
+            None => Ok(()),
+        }
     }
 
     /// The leader takes the vote from one that should not have it, once all others have theirs.

@@ -198,6 +198,14 @@ impl RaftNode {
         Ok(())
     }
 
+    /// Gives a vote to a member that follows. Only the leader can do this.
+    ///
+    /// # Errors
+    /// `Unavailable` if the voters would have no majority within reach then.
+    pub async fn promote(&self, id: u64) -> Result<()> {
+        self.change_voters(Some(id), &BTreeSet::new(), true).await
+    }
+
     /// Takes the vote from a voter, which follows the others from then on. Only the leader can do this.
     ///
     /// # Errors

@@ -34,9 +34,11 @@ impl RaftNode {
         let mut voters = sets.await.map_err(|fatal| fatal_error(&fatal))?.pop().unwrap_or_default();
         voters.extend(added);
         voters.retain(|id| !removed.contains(id));
+        // Two of three are never harder to get than two of two, so a third voter need not answer.
+        let is_third = voters.len() == 3 && removed.is_empty();
         let is_enough = |there: &BTreeSet<u64>| {
             there.intersection(&voters).count() * 2 > voters.len()
-                && added.is_none_or(|id| there.contains(&id))
+                && added.is_none_or(|id| is_third || there.contains(&id))
         };
         let there = self.answering(&voters, is_enough).await;
         if !is_enough(&there) {
