@@ -126,6 +126,27 @@ async fn a_life_in_a_pool_and_out_of_it() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_was_renamed_becomes_a_master_under_its_new_name() {
+    let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
+    let mut all = vec![opened(&config(dir.path(), 1, port)).await];
+    for n in 2..=4 {
+        all.push(opened(&config(dir.path(), n, port)).await);
+        invited(&all[0], all.last().unwrap(), n).await;
+    }
+    members(&all[0], 4).await;
+    masters(&all[0], 3).await;
+    // Another spelling of its address.
+    all[3].change_host("127.1.2.04").await.unwrap();
+    all[0].set_masters(&["n1", "n2", "n3", "n4"].map(str::to_owned)).await.unwrap();
+    masters(&all[0], 4).await;
+    let found = all[0].members().await.unwrap();
+    assert!(found.iter().any(|it| it.address == format!("127.1.2.04:{port}")), "{found:?}");
+    for membership in all {
+        membership.shut_down().await;
+    }
+}
+
 /// Of two nodes the second may be away, and has everything; the one that votes may leave it to it.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_second_of_two_follows() {

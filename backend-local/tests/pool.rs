@@ -61,7 +61,11 @@ impl Pool {
 
     /// With a new invitation as long as there is no leader to take one.
     async fn join(&self, n: usize) -> LocalStore {
-        let config = self.config(n, "127.0.0.1:0");
+        self.join_at(n, "127.0.0.1:0").await
+    }
+
+    async fn join_at(&self, n: usize, listen: &str) -> LocalStore {
+        let config = self.config(n, listen);
         let deadline = Instant::now() + SOON;
         loop {
             let request = LocalStore::request(&config).unwrap();
@@ -217,6 +221,50 @@ async fn clients_outlive_their_master() {
     assert!(session.state().borrow().valid_until().is_some());
     let there = c.get(&mine, ReadOpts::linearizable()).await.unwrap().0;
     assert!(there.is_some(), "the session's key is there");
+    pool.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_second_of_three_is_a_master_though_it_was_away_when_the_third_came() {
+    let mut pool = Pool::start(1).await;
+    let second =
+        std::net::TcpListener::bind("127.1.3.1:0").unwrap().local_addr().unwrap().to_string();
+    pool.stores.push(Some(pool.join_at(1, &second).await));
+    declare(&pool.handle(1)).await;
+    let (deadline, file) = (Instant::now() + SOON, pool.dir.path().join("n1/store.redb"));
+    while !String::from_utf8_lossy(&std::fs::read(&file).unwrap_or_default()).contains("followed") {
+        assert!(Instant::now() < deadline, "not within {SOON:?}: the second follows");
+        put(&pool.handle(0), "a", "followed").await;
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    pool.stop(1).await;
+    pool.grow().await;
+    pool.masters(3).await;
+    put(&pool.handle(2), "a", "1").await;
+    pool.stop(0).await;
+    pool.open(1, &second).await;
+    put(&pool.handle(2), "a", "2").await;
+    pool.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_master_that_has_moved_counts_for_the_leader_that_was_there_before() {
+    let mut pool = Pool::start(3).await;
+    let members = pool.masters(3).await;
+    let leader = (0..3).find(|n| members.iter().any(|it| it.leader && it.name == format!("n{n}")));
+    let [leader, moved, other] = [0, 1, 2].map(|n| (leader.unwrap() + n) % 3);
+    declare(&pool.handle(leader)).await;
+    let former = pool.addresses[moved].clone();
+    pool.stop(moved).await;
+    pool.open(moved, "127.0.0.1:0").await;
+    let deadline = Instant::now() + SOON;
+    while pool.addresses[moved] == former {
+        assert!(Instant::now() < deadline, "not within {SOON:?}: its address is known");
+        pool.masters(3).await;
+    }
+    put(&pool.handle(leader), "a", "1").await;
+    pool.stop(other).await;
+    put(&pool.handle(leader), "a", "2").await;
     pool.end().await;
 }
 

@@ -9,15 +9,18 @@ use crate::consensus::raft_types::{
 use crate::consensus::state_machine::{Raft, RaftSnapshot, SnapshotMeta};
 use crate::consensus::voting::Voting;
 use bytes::Bytes;
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::metrics::RaftServerMetrics;
 use openraft::network::RPCOption;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// Time for another member to receive and write entries, beside a second for each megabyte.
@@ -25,9 +28,13 @@ const REPLICATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 type RpcResult<T> = Result<T, RPCError<Types>>;
 
+/// The members as they are now. It is set once the Raft core is there.
+pub type CurrentMembers = Arc<OnceLock<WatchReceiverOf<Types, RaftServerMetrics<Types>>>>;
+
 pub struct PeerNetwork {
-    pub transport: Arc<dyn PeerTransport>,
-    pub voting: Arc<Voting>,
+    transport: Arc<dyn PeerTransport>,
+    voting: Arc<Voting>,
+    pub members: CurrentMembers,
 }
 
 /// Sends the requests of one class to one member.
@@ -35,14 +42,21 @@ pub struct PeerClient {
     transport: Arc<dyn PeerTransport>,
     voting: Arc<Voting>,
     id: u64,
+    /// As it was when this client was made.
     member: MemberInfo,
+    members: CurrentMembers,
     class: TrafficClass,
 }
 
 impl PeerNetwork {
+    pub fn new(transport: Arc<dyn PeerTransport>, voting: Arc<Voting>) -> PeerNetwork {
+        PeerNetwork { transport, voting, members: Arc::default() }
+    }
+
     fn peer(&self, id: u64, member: &MemberInfo, class: TrafficClass) -> PeerClient {
         let (transport, voting) = (self.transport.clone(), self.voting.clone());
-        PeerClient { transport, voting, id, member: member.clone(), class }
+        let (member, members) = (member.clone(), self.members.clone());
+        PeerClient { transport, voting, id, member, members, class }
     }
 }
 
@@ -63,8 +77,17 @@ impl RaftNetworkFactory<Types> for PeerNetwork {
 }
 
 impl PeerClient {
+    /// A leader keeps its clients when a member gets another address.
+    fn member(&self) -> MemberInfo {
+        let now = self.members.get().and_then(|metrics| {
+            metrics.borrow_watched().membership_config.get_node(&self.id).cloned()
+        });
+        now.unwrap_or_else(|| self.member.clone())
+    }
+
     async fn call(&self, request: PeerRequest, timeout: Duration) -> RpcResult<PeerResponse> {
-        let call = self.transport.call(self.id, &self.member, self.class, request, timeout);
+        let member = self.member();
+        let call = self.transport.call(self.id, &member, self.class, request, timeout);
         match call.await {
             Ok(PeerResponse::Failed(why)) => Err(NetworkError::from_string(why).into()),
             Ok(reply) => Ok(reply),

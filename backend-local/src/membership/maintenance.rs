@@ -301,6 +301,9 @@ impl Maintenance {
                 let name = self.name();
                 tracing::info!(name, "this node keeps the data of the store from here on");
                 client.set_own_master(Some(node.clone()));
+                if let Some(address) = self.store.new_address.lock().clone() {
+                    node.set_address(address);
+                }
                 Ok(Some(node))
             }
             Err(why) => {

@@ -283,7 +283,7 @@ impl LocalStore {
 
     /// Where others reach the member of this process.
     pub(super) fn own_address(&self) -> Option<String> {
-        self.node()?.address()
+        self.node().and_then(|node| node.address()).or_else(|| self.new_address.lock().clone())
     }
 
     /// Tells the cluster that others reach this node under another address.
@@ -292,6 +292,7 @@ impl LocalStore {
     /// The store cannot be changed.
     pub(super) async fn change_address(&self, address: &str) -> Result<()> {
         let name = &self.config.name;
+        *self.new_address.lock() = Some(address.to_owned());
         if let Some(node) = self.node() {
             node.set_address(address.to_owned());
             let (id, status) = (node.identity.node, self.access().status());

@@ -94,6 +94,7 @@ impl LocalStore {
             config,
             maintenance: Arc::default(),
             own_entry: Arc::default(),
+            new_address: Arc::default(),
             data_problem: Arc::default(),
         };
         if store.config.listen.is_some() {

@@ -23,6 +23,8 @@ pub struct LocalStore {
     pub(super) maintenance: Arc<OnceLock<MaintenanceGuard>>,
     /// Held while the node leaves the pool, and while maintenance enters it among the members: never both at once.
     pub(super) own_entry: Arc<tokio::sync::Mutex<()>>,
+    /// Where others reach this node, if that has changed since the store was opened.
+    pub(super) new_address: Arc<parking_lot::Mutex<Option<String>>>,
     /// Why this node does not keep the data though it should, as maintenance has found last.
     pub(super) data_problem: Arc<parking_lot::Mutex<Option<String>>>,
 }

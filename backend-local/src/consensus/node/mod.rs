@@ -130,10 +130,12 @@ impl RaftNode {
         let grown = log.grown();
         let voting = Voting::open(&config.dir, identity.node, log.clone()).await;
         let voting = voting.map_err(storage_error)?;
-        let network = PeerNetwork { transport: transport.clone(), voting: voting.clone() };
+        let network = PeerNetwork::new(transport.clone(), voting.clone());
+        let members = network.members.clone();
         let raft = Raft::new(identity.node, raft_config, network, log, machine)
             .await
             .map_err(|fatal| fatal_error(&fatal))?;
+        members.get_or_init(|| raft.server_metrics());
         if is_new && !config.join {
             let own = MemberInfo { name: config.name.clone(), address: config.address.clone() };
             let members = BTreeMap::from([(identity.node, own)]);
