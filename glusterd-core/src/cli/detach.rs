@@ -10,7 +10,9 @@ use super::hosts::HostTable;
 use super::peers::NO_QUORUM;
 use crate::membership::{member, without_master};
 use crate::model::{Brick, NodeId, PeerState, Refusal};
-use crate::ops::{Access, AwaitGone, Commit, NodeError, Operation, PlanContext, TellTime};
+use crate::ops::{
+    Access, AwaitGone, Commit, NodeError, Operation, PlanContext, STILL_NEEDED, TellTime,
+};
 use crate::options::{MASTERS, master_names};
 use crate::rpc::Dict;
 use crate::store::{Edit, Pool, View};
@@ -176,7 +178,7 @@ impl Operation for DetachPeer {
         }
         let may_go = cx.view.alive.contains(&node);
         let then = vec![AwaitGone { node: node.0, may_go }.into()];
-        Ok(Some(Commit { edits, then, ..Commit::default() }))
+        Ok(Some(Commit { edits, then, fatal: Some(STILL_NEEDED), ..Commit::default() }))
     }
 }
 

@@ -64,7 +64,7 @@ impl Engine {
     ) -> Result<String, Refusal> {
         let me = before.view.me;
         let then: Vec<_> = commit.then.iter().map(|request| (me, request.clone())).collect();
-        self.nodes.send_all(&then, until).await;
+        let refused = self.nodes.send_all(&then, until).await;
         let mut first = commit.first.clone();
         first.extend(removals(&before.view, &commit.edits, revision));
         let change = CommittedChange {
@@ -116,6 +116,7 @@ impl Engine {
                 unconverged_text(&before.view, &failed)
             )));
         }
+        failed.extend(refused);
         last.and(outcome(&before.view, commit, failed))
     }
 

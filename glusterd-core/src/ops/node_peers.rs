@@ -23,6 +23,8 @@ const SAME_UUID: i32 = 5;
 const ARRIVAL: Duration = Duration::from_secs(10);
 /// A node that was sent away has left the store by then.
 const DEPARTURE: Duration = Duration::from_secs(20);
+/// How the failure of a `peer detach` begins that has been committed.
+pub const STILL_NEEDED: &str = "The peer is detached, but the built-in store may still need it";
 /// A daemon that has just started, or was just detached, has announced itself by then.
 const ANNOUNCEMENT: Duration = Duration::from_secs(5);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
@@ -285,16 +287,23 @@ impl LocalNode {
     }
 
     /// A node that is up goes by itself; it is waited for, and taken out of the store if it stays.
-    pub(super) async fn await_gone(&self, asked: &AwaitGone, until: Instant) {
+    ///
+    /// # Errors
+    /// It is up and stays in the store, where it may be needed for the quorum.
+    pub(super) async fn await_gone(
+        &self,
+        asked: &AwaitGone,
+        until: Instant,
+    ) -> Result<(), Refusal> {
         let (node, may_go) = (NodeId(asked.node), asked.may_go);
-        let Some(own) = &self.own_store else { return };
-        let until = until.min(Instant::now() + DEPARTURE);
-        while may_go && Instant::now() < until {
+        let Some(own) = &self.own_store else { return Ok(()) };
+        let gone_by = until.min(Instant::now() + DEPARTURE);
+        while may_go && Instant::now() < gone_by {
             match own.members().await {
                 // The key is the last that it takes along.
                 Ok(members) if !members.contains(&node) => {
                     if own.knows_key_of(node).await.is_ok_and(|knows| !knows) {
-                        return;
+                        return Ok(());
                     }
                 }
                 Ok(_) => {}
@@ -302,9 +311,15 @@ impl LocalNode {
             }
             tokio::time::sleep(LOOK_AGAIN).await;
         }
-        if let Err(error) = own.remove(node).await {
-            tracing::warn!(%node, %error, "a former member is still in the store of the pool");
+        let Err(error) = own.remove(node).await else { return Ok(()) };
+        tracing::warn!(%node, %error, "a former member is still in the store of the pool");
+        if !may_go || own.members().await.is_ok_and(|members| !members.contains(&node)) {
+            return Ok(());
         }
+        Err(Refusal::staged(format!(
+            "{STILL_NEEDED}: {}. Leave it running until 'glusterd coordinator status' does not list it any more.",
+            membership::cause(&error)
+        )))
     }
 
     async fn address_towards(&self, other: IpAddr) -> Option<String> {

@@ -64,7 +64,7 @@ impl LocalNode {
             NodeRequest::Contact(r) => response(r, Ok(self.if_up(&r.host).await)),
             NodeRequest::FindPeer(r) => response(r, self.find_peer(&r.host).await),
             NodeRequest::AwaitPeer(r) => done(self.await_peer(NodeId(r.node), until)).await,
-            NodeRequest::AwaitGone(r) => done(self.await_gone(r, until)).await,
+            NodeRequest::AwaitGone(r) => response(r, self.await_gone(r, until).await),
             // Data and bricks that move.
             NodeRequest::Rebalance(r) => response(r, self.rebalance(&r.volume, r.stop).await),
             NodeRequest::RetireBrick(r) => response(r, self.retire_brick(&r.volume, &r.path).await),

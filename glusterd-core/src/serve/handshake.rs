@@ -50,6 +50,9 @@ pub trait VolfileSource: Send + Sync + 'static {
     /// The op-version that clients of the volume need; `None` if there is no such volume.
     fn client_op_version(&self, volume: &str) -> Option<u32>;
 
+    /// Whether this node is alone and empty, and has not seen the volume deleted. If it has served it, it was detached since.
+    fn is_of_former_pool(&self, volume: &str) -> bool;
+
     /// Waits, not long, until this node knows what other nodes have told of before.
     async fn catch_up(&self);
 
@@ -158,6 +161,10 @@ impl Handshake {
         });
         let spec = self.source.spec(&asked.key, from, op_version_max).await;
         if spec.is_none() {
+            // A mount that runs goes on to its next server when the connection ends, and would hear of no change here.
+            if before.volname.as_deref() == Some(name) && self.source.is_of_former_pool(name) {
+                from.close();
+            }
             from.set_facts(before);
         }
         Ok(spec)
@@ -297,6 +304,10 @@ mod tests {
     impl VolfileSource for Fixed {
         fn client_op_version(&self, volume: &str) -> Option<u32> {
             (volume == "v1").then_some(70200)
+        }
+
+        fn is_of_former_pool(&self, _: &str) -> bool {
+            false
         }
 
         async fn catch_up(&self) {

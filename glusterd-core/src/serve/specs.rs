@@ -262,6 +262,11 @@ impl VolfileSource for MirrorSpecs {
         (self.view)().volume(volume).map(|volume| volume.client_op_version)
     }
 
+    fn is_of_former_pool(&self, volume: &str) -> bool {
+        let view = (self.view)();
+        view.others().next().is_none() && view.volumes.is_empty() && !view.deleted.has_name(volume)
+    }
+
     /// However many wait, one asks the coordinator: those who came before it began share the result.
     async fn catch_up(&self) {
         let asked = Instant::now();

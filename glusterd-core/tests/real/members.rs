@@ -1,6 +1,8 @@
 //! Who gets into a pool on a network with strangers, and what they can read of it.
 
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::former_bricks::must;
+use super::writer::Writer;
 use std::collections::BTreeMap;
 
 /// Writes every packet with data that the router forwards to or from port 24007, or 24009 of former builds, into
@@ -232,6 +234,36 @@ fn silent_connections_keep_no_member_out() {
     assert!(stranger.try_wait().unwrap().is_none(), "the stranger has given up too early");
     stranger.kill().ok();
     stranger.wait().ok();
+}
+
+#[test]
+fn the_mounts_of_a_detached_node_go_on_to_another_one() {
+    let field = Field::pool(Plan::of(Backend::Local, 4), 4);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    must(&field.client, "mount -t glusterfs -o backup-volfile-servers=node2 node4:/v /mnt/m");
+    let writer = Writer::begin(&field.client);
+    field.must(1, "peer detach node4");
+    field.must(1, "volume set v performance.write-behind off");
+    field.until("the mount has the change", SETTLE, |field| {
+        let graph = field.client.sh("ls /mnt/m/.meta/graphs/active/").out;
+        graph.contains("v-dht") && !graph.contains("write-behind")
+    });
+    writer.end(&field.client);
+}
+
+/// The node that is to take its place is up, and cannot become a master.
+#[test]
+fn a_detach_does_not_say_success_while_the_store_needs_the_node() {
+    let field = Field::pool(Plan::of(Backend::Local, 4), 4);
+    field.await_masters();
+    field.close_port_of(4, 24007);
+    field.kill(1);
+    field.until("the detach is carried out", SETTLE, |field| {
+        let done = field.gluster(3, "peer detach node2 force");
+        assert_ne!(done.exit, 0, "{done:?}");
+        done.err.contains("Leave it running")
+    });
 }
 
 /// The store would keep it as a master, and two of the three members could change nothing once it is switched off.
