@@ -51,8 +51,8 @@ impl Commands {
     /// Takes a change back, or with `yes` off says how that would be done.
     ///
     /// # Errors
-    /// There is no such change or no way back, or a command of it is refused; then the text says what was
-    /// done before.
+    /// There is no such change or no way back, or a command of it is refused; then the text says which
+    /// others were done.
     pub async fn undo(
         &self,
         author: &ChangeAuthor,
@@ -66,20 +66,26 @@ impl Commands {
         refuse_namesakes(entry, found.iter().take_while(|later| later.revision != revision))?;
         let steps = undo(&self.engine.store().view(), entry)?;
         let commands: Vec<String> = steps.iter().map(|step| step.words.clone()).collect();
-        for (number, step) in steps.iter().enumerate().filter(|_| yes) {
-            let command = format!("{} (undo {revision})", step.words);
-            let author = ChangeAuthor { command, ..author.clone() };
-            if let Err(refusal) = self.give(&author, step).await {
-                let before = match number {
-                    0 => "Nothing was changed".to_owned(),
-                    _ => format!("Done before it: {}", commands[..number].join(", ")),
-                };
-                let left = match &commands[number + 1..] {
-                    [] => String::new(),
-                    left => format!(". Not done either: {}", left.join(", ")),
-                };
-                return Err(no(format!("'{}': {}. {before}{left}", step.words, refusal.text)));
+        let (mut done, mut refused) = (Vec::new(), Vec::new());
+        // One refusal must not keep the other options, which may protect the volume, from going back.
+        for step in steps.iter().filter(|_| yes) {
+            if !refused.is_empty() && self.engine.store().away_for().is_some() {
+                break;
             }
+            let command = format!("{} (undo {revision})", step.words);
+            match self.give(&ChangeAuthor { command, ..author.clone() }, step).await {
+                Ok(_) => done.push(step.words.as_str()),
+                Err(why) => {
+                    refused.push(format!("'{}': {}", step.words, why.text.trim_end_matches('.')))
+                }
+            }
+        }
+        if !refused.is_empty() {
+            let rest = match done.is_empty() {
+                true => "Nothing was changed".to_owned(),
+                false => format!("Done: {}. The same undo tries the rest again", done.join(", ")),
+            };
+            return Err(no(format!("{}. {rest}", refused.join(". "))));
         }
         Ok(Undone { commands, is_done: yes })
     }
@@ -100,7 +106,41 @@ fn undo(view: &View, entry: &HistoryEntry) -> Result<Vec<GivenCommand>, Refusal>
         return Ok(vec![GivenCommand::renaming(new, old, true)]);
     }
     let needed = entry.differences.iter().filter(|one| !follows_bitrot(entry, one));
-    needed.map(|difference| step(view, difference)).collect()
+    let (back, left): (Vec<_>, Vec<_>) = needed.partition(|one| is_back(view, one));
+    let needed = if left.is_empty() { back } else { left };
+    let step = |one: &Difference| match one.is_deletion() {
+        true => Err(advice_for_deleted(entry, one)),
+        false => step(view, one),
+    };
+    needed.into_iter().map(step).collect()
+}
+
+/// Whether an option has its former value again, as after an undo of which a part was refused.
+fn is_back(view: &View, one: &Difference) -> bool {
+    let alike = |one: Option<&str>, other: Option<&str>| {
+        one == other || one.and_then(boolean).is_some_and(|it| Some(it) == other.and_then(boolean))
+    };
+    let options = match one.volume.is_empty() {
+        true => Some(&view.global.options),
+        false => view.volume(&one.volume).map(|it| &it.options),
+    };
+    let options = options.filter(|_| one.is_of_option());
+    options.is_some_and(|it| alike(it.value(&one.what), one.before.as_deref()))
+}
+
+fn advice_for_deleted(entry: &HistoryEntry, deletion: &Difference) -> Refusal {
+    let (name, before) = (&deletion.volume, deletion.before.as_deref().unwrap_or_default());
+    if before.contains(&format!(":{SNAPSHOT_MOUNTS}/")) {
+        return no(format!("{name} was deleted with its bricks, which had come out of a snapshot"));
+    }
+    let options = entry.differences.iter().filter(|one| one.volume == *name && *one != deletion);
+    let options = options.filter_map(|one| Some(format!("{} {}", one.what, one.before.as_ref()?)));
+    let options = Some(Vec::from_iter(options).join("; ")).filter(|it| !it.is_empty());
+    no(format!(
+        "{name} was deleted. Its files are still on its bricks: 'gluster volume create' with the same bricks, the same counts and \
+         'force' makes it again ({before}). It then lets everybody in, so set its former options before you start it: {}",
+        options.as_deref().unwrap_or("the history does not have them")
+    ))
 }
 
 /// # Errors
@@ -110,8 +150,7 @@ fn refuse_namesakes<'a>(
     later: impl Iterator<Item = &'a HistoryEntry>,
 ) -> Result<(), Refusal> {
     let concerns = |name: &str| entry.differences.iter().any(|one| one.volume == name);
-    let deletes =
-        |one: &&Difference| one.what == "volume" && one.after.is_none() && concerns(&one.volume);
+    let deletes = |one: &&Difference| one.is_deletion() && concerns(&one.volume);
     match later.flat_map(|later| &later.differences).find(deletes) {
         Some(deletion) => {
             Err(no(format!("{}: it was deleted after this change", gone(&deletion.volume).text)))
@@ -170,7 +209,7 @@ fn step(view: &View, difference: &Difference) -> Result<GivenCommand, Refusal> {
                 None => option(ALL, key, before.as_deref()),
             }
         }
-        (_, "volume") => volume(view, difference),
+        (_, "volume") => creation(view, difference),
         (_, "bricks") => Err(no(format!(
             "{name} had other bricks: files may be on the new ones alone. 'gluster volume remove-brick', \
              'add-brick' and 'replace-brick' move them"
@@ -251,20 +290,8 @@ fn is_as_left(
     Err(no(format!("{whose}: {key} {now}: it was changed again since")))
 }
 
-fn volume(view: &View, difference: &Difference) -> Result<GivenCommand, Refusal> {
+fn creation(view: &View, difference: &Difference) -> Result<GivenCommand, Refusal> {
     let name = difference.volume.as_str();
-    let Some(_) = &difference.after else {
-        let before = difference.before.as_deref().unwrap_or_default();
-        if before.contains(&format!(":{SNAPSHOT_MOUNTS}/")) {
-            let text =
-                format!("{name} was deleted with its bricks, which had come out of a snapshot");
-            return Err(no(text));
-        }
-        return Err(no(format!(
-            "{name} was deleted. Its files are still on its bricks: 'gluster volume create' with the same \
-             bricks and 'force' makes it again ({before})"
-        )));
-    };
     let found = view.volume(name).ok_or_else(|| gone(name))?;
     // A volume that was never started has no files, unless it is a clone.
     if found.start_epoch > 0 || found.bricks.iter().any(|brick| brick.mount.is_some()) {
@@ -327,6 +354,7 @@ fn by_own_command(name: &str, key: &str, before: Option<&str>) -> Option<GivenCo
 mod tests {
     use super::*;
     use crate::model::{Status, Volume};
+    use crate::store::Edit;
     use crate::supervise::sample;
 
     fn check(
@@ -460,6 +488,17 @@ mod tests {
         let steps = undone(peer(own("old"), own("new"))).unwrap();
         assert_eq!(steps[0].words, "node rename new old");
         assert!(undone(peer(None, own("new"))).is_err());
+    }
+
+    #[test]
+    fn the_advice_for_a_deleted_volume_has_its_options() {
+        let mut volume = sample::volume("v", &["/a"]);
+        volume.options.set("auth.allow", "10.0.0.5");
+        let deletion = [Edit::DeleteVolume(volume.name.clone())];
+        let entry =
+            HistoryEntry::of(&sample::view(vec![volume]), &deletion, &Default::default(), 0);
+        let advice = undo(&sample::view(vec![]), &entry).unwrap_err().text;
+        assert!(advice.contains("before you start it: auth.allow 10.0.0.5"), "{advice}");
     }
 
     #[test]

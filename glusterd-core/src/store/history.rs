@@ -16,6 +16,8 @@ use uuid::Uuid;
 
 /// Of one entry; a longer one keeps its head alone.
 const ENTRY_BYTES_MAX: usize = 32 << 10;
+/// Of the deletions of volumes that the head of a longer one keeps.
+const DELETIONS_MAX: usize = 64;
 /// Room that a change needs beside the history: its receipt.
 pub(super) const RESERVED_OPS: usize = 4;
 const RESERVED_BYTES: usize = 4 << 10;
@@ -69,6 +71,17 @@ pub struct Difference {
 }
 
 impl Difference {
+    pub fn is_of_option(&self) -> bool {
+        let others =
+            ["volume", "status", "bricks", "task", "replication", "peer", "snapshot", "op-version"];
+        !others.contains(&self.what.as_str())
+    }
+
+    /// Whether it says that a volume was deleted.
+    pub fn is_deletion(&self) -> bool {
+        self.what == "volume" && self.after.is_none()
+    }
+
     fn new(volume: &str, what: &str, before: Option<String>, after: Option<String>) -> Difference {
         Difference { volume: volume.to_owned(), what: what.to_owned(), before, after }
     }
@@ -96,7 +109,11 @@ impl HistoryEntry {
         let end = (0..=ENTRY_BYTES_MAX / 8).rev().find(|at| command.is_char_boundary(*at));
         command.truncate(end.unwrap_or(0));
         let author = ChangeAuthor { command, ..self.author.clone() };
-        let head = HistoryEntry { author, differences: Vec::new(), is_cut: true, ..self.clone() };
+        // That a volume was deleted has to stay known, or an earlier change of it could be undone in its namesake.
+        let deletions = self.differences.iter().filter(|it| it.is_deletion()).take(DELETIONS_MAX);
+        let differences =
+            deletions.map(|it| whole(&it.volume, Some(String::new()), None)).collect();
+        let head = HistoryEntry { author, differences, is_cut: true, ..self.clone() };
         serde_json::to_vec(&head).expect("texts and numbers")
     }
 
@@ -163,8 +180,10 @@ fn differences(view: &View, edit: &Edit) -> Vec<Difference> {
             }
         }
         Edit::DeleteVolume(name) | Edit::ForgetVolume(name) => {
-            let before = view.volumes.get(name).map(|volume| described(volume));
-            vec![whole(name.as_str(), before, None)]
+            let before = view.volumes.get(name);
+            let none = OptionList::default();
+            let options = of_options(name.as_str(), before.map_or(&none, |it| &it.options), &none);
+            [vec![whole(name.as_str(), before.map(|it| described(it)), None)], options].concat()
         }
         Edit::PutGlobal(after) | Edit::TakeGlobal(after, _) => of_pool(&view.global, after),
         Edit::PutPeer(peer) => {
@@ -259,6 +278,16 @@ mod tests {
     use crate::model::{Status, VolumeName};
     use crate::supervise::sample::{view, volume, with_other};
 
+    #[test]
+    fn a_deletion_stays_in_an_entry_that_is_too_long() {
+        let mut v = volume("v", &["/a"]);
+        v.options.set("user.long", "x".repeat(ENTRY_BYTES_MAX));
+        let deletion = [Edit::DeleteVolume(v.name.clone())];
+        let bytes = HistoryEntry::of(&view(vec![v]), &deletion, &Default::default(), 0).to_bytes();
+        let read: HistoryEntry = serde_json::from_slice(&bytes).unwrap();
+        assert!(read.is_cut && read.differences[0].is_deletion(), "{read:?}");
+    }
+
     fn check(edits: &[Edit], want: &[(&str, &str, Option<&str>, Option<&str>)]) {
         let mut v = volume("v", &["/a", "/b"]);
         v.options.set("k", "1");
@@ -291,7 +320,10 @@ mod tests {
         check(&changed(|v| v.status = Status::Stopped), &[stopped]);
         let name = VolumeName::parse("v").unwrap();
         let was = "Started of 2 bricks: h:/a h:/b";
-        check(&[Edit::DeleteVolume(name)], &[("v", "volume", Some(was), None)]);
+        check(
+            &[Edit::DeleteVolume(name)],
+            &[("v", "volume", Some(was), None), ("v", "k", Some("1"), None)],
+        );
         let new = Edit::PutVolume(Box::new(volume("w", &["/c"])));
         check(&[new], &[("w", "volume", None, Some("Started of 1 bricks: h:/c"))]);
         check(

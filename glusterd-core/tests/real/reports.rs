@@ -277,6 +277,28 @@ fn no_undo_turns_granular_healing_on_while_a_copy_is_behind() {
     assert!(refused.err.contains("the copy on node3 lacks changes"), "{refused:?}");
 }
 
+#[test]
+fn an_undo_goes_past_a_refusal_and_can_be_repeated() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume set v server.root-squash on storage.owner-uid 65534");
+    field.must(1, "volume start v");
+    field.mount("v");
+    field.must(1, "volume reset v force");
+    let undo = field.node(1).sh(&UNDO_LAST.replace("glusterd undo", "echo glusterd undo")).out;
+    field.must(1, "volume reset-brick v node3:/srv/b/v start");
+    assert_eq!(field.client.sh("rm /mnt/m/probe && touch /mnt/m/new").exit, 0);
+    let refused = field.node(1).sh(&undo);
+    assert!(refused.err.contains("the copy on node3 lacks changes"), "{refused:?}");
+    assert!(field.must(1, "volume info v").contains("server.root-squash: on"));
+    field.must(1, "volume start v force");
+    field.until("the rest is undone", SETTLE, |field| {
+        field.gluster(1, "volume heal v");
+        field.node(1).sh(&undo).exit == 0
+    });
+    assert!(field.must(1, "volume info v").contains("cluster.granular-entry-heal"));
+}
+
 /// Stock's daemon takes them. It cannot read its files after a line break, and mounts give what stands in backticks to a shell.
 #[test]
 fn line_breaks_and_backticks_stay_out_of_the_files() {
