@@ -51,10 +51,15 @@ impl DaemonParts {
         };
         tokio::spawn(membership::tell_of_peers(self.store.clone(), host.clone()));
         let member_client = self.local.member_client.clone();
-        tokio::spawn(membership::confirm_stock_members(self.store.clone(), member_client));
+        tokio::spawn(membership::confirm_stock_members(
+            self.store.clone(),
+            member_client,
+            self.members.clone(),
+        ));
         tokio::spawn(membership::hold_for_stock_changes(
             self.store.clone(),
             self.local.member_client.clone(),
+            self.members.clone(),
             self.local.own_store.is_some(),
         ));
         tokio::spawn(membership::warn_of_clones(self.store.clone(), here, ttl));

@@ -187,7 +187,9 @@ impl Members {
             let (peers, is_restricted) = (view.peers.clone(), restricts_clients(&view));
             drop(view);
             let is_complete = self.look_up(&self.store.view()).await;
-            if !is_complete || is_restricted {
+            // What was read once is kept up to date, or an address that a member has given up would go on counting.
+            let has_some = !self.registered.lock().is_empty();
+            if !is_complete || is_restricted || has_some {
                 // They cannot be read any more when the coordination service is away, or the member whose mounts come here.
                 self.read_registered().await;
             }
@@ -248,6 +250,35 @@ mod tests {
     use coord_api::mem::Mem;
     use coord_api::{Key, Revision, SessionOpts, Txn};
     use uuid::Uuid;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_address_that_a_member_has_given_up_counts_no_more() {
+        let (pool, patience) = (Pool(Uuid::from_u128(1)), Duration::from_secs(20));
+        let coordinator = Mem::new().connect("a");
+        let store = Store::open(coordinator.clone(), pool, View::alone(ME));
+        let host = Arc::new(FakeHost::new(1));
+        let session =
+            coordinator.session(SessionOpts { ttl: patience, name: "b".into() }).await.unwrap();
+        let about = Registered::of(&*host, Some("h2"), PoolMembership { node: OTHER, pool }).await;
+        let key = Key::ephemeral(&REGISTRY, &OTHER.to_string(), session.id(), 0).unwrap();
+        session
+            .txn(Txn::new().put_ephemeral(&key, serde_json::to_vec(&about).unwrap()))
+            .await
+            .unwrap();
+        let peer = Peer {
+            id: OTHER,
+            hostnames: vec!["10.0.0.2".to_owned()],
+            state: PeerState::Befriended,
+        };
+        let versioned = store.followed_to(Revision(0), patience).await.unwrap();
+        store.commit(&versioned, &[Edit::PutPeer(peer)]).await.unwrap();
+        let (members, former) =
+            (Arc::new(Members::new(store, host)), "192.0.2.99".parse().unwrap());
+        members.registered.lock().insert(OTHER, vec![former]);
+        tokio::spawn(members.clone().keep());
+        tokio::time::sleep(2 * LOOK_AGAIN).await;
+        assert!(!members.are_at(former));
+    }
 
     /// A stranger has asked a moment before, when the node was none yet.
     #[tokio::test]

@@ -2,8 +2,10 @@
 //! the coordination service in agreement; if it made changes as well, the pool would have two configurations.
 
 use super::member_client::MemberClient;
+use super::members::Members;
 use crate::model::{NodeId, VolumeName, quoted};
 use crate::store::{Freshness, HoldCause, Readiness, StockVolume, Store, View};
+use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -20,6 +22,7 @@ const NAMES_BYTES_MAX: usize = 512;
 pub async fn hold_for_stock_changes(
     store: Arc<Store>,
     client: Arc<dyn MemberClient>,
+    known: Arc<Members>,
     invites: bool,
 ) {
     // The views that are acted on change with the node's readiness as well.
@@ -34,7 +37,7 @@ pub async fn hold_for_stock_changes(
                 // Each question is a line in the log of stock's daemon.
                 continue;
             }
-            let has_ours = matches!(client.node_at(view.me, told.at).await, Ok(Some(_)));
+            let has_ours = runs_ours(&*client, &known, view.me, *node, told.at).await;
             // The last session of a node that was exchanged may not have ended yet.
             let uses_service =
                 view.alive.contains(node) && (has_ours || !store.stock_members.is_connected(*node));
@@ -53,7 +56,11 @@ pub async fn hold_for_stock_changes(
 
 /// Asks the ports of members that have a session and are connected as stock's daemon is. Either they were exchanged just now, or
 /// one of their users poses as that daemon. Runs until the store is closed.
-pub async fn confirm_stock_members(store: Arc<Store>, client: Arc<dyn MemberClient>) {
+pub async fn confirm_stock_members(
+    store: Arc<Store>,
+    client: Arc<dyn MemberClient>,
+    known: Arc<Members>,
+) {
     let (mut views, mut connections) = (store.subscribe(), store.stock_members.connections());
     loop {
         let view = views.borrow_and_update().view.clone();
@@ -62,7 +69,7 @@ pub async fn confirm_stock_members(store: Arc<Store>, client: Arc<dyn MemberClie
         doubtful.retain(|node, _| view.alive.contains(node));
         let mut exchanged = BTreeSet::new();
         for (node, at) in &doubtful {
-            if !matches!(client.node_at(view.me, *at).await, Ok(Some(_))) {
+            if !runs_ours(&*client, &known, view.me, *node, *at).await {
                 exchanged.insert(*node);
             }
         }
@@ -76,6 +83,22 @@ pub async fn confirm_stock_members(store: Arc<Store>, client: Arc<dyn MemberClie
             return;
         }
     }
+}
+
+/// `at`: the address from which somebody has spoken as the member. A user can choose one at which its daemon does not listen.
+async fn runs_ours(
+    client: &dyn MemberClient,
+    known: &Members,
+    me: NodeId,
+    member: NodeId,
+    at: IpAddr,
+) -> bool {
+    if matches!(client.node_at(me, at).await, Ok(Some(_))) {
+        return true;
+    }
+    let found =
+        join_all(known.other_addresses(at).into_iter().map(|at| client.node_at(me, at))).await;
+    found.iter().any(|it| matches!(it, Ok(Some(node)) if *node == member))
 }
 
 fn judge(store: &Store, view: &View, node: NodeId, volumes: &[StockVolume], is_back: bool) {

@@ -1,6 +1,8 @@
 //! What ordinary users of a node get of what the daemon does there as root.
 
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::former_bricks::must;
+use super::network::with_network_for_storage;
 use super::operators::{TOKEN, with_tokens};
 use super::sandbox::{Kind, Sandbox};
 use std::time::Duration;
@@ -173,6 +175,24 @@ fn a_user_who_poses_as_stocks_daemon_holds_up_no_running_member_and_gives_no_adv
         user.kill().unwrap();
         user.wait().unwrap();
     }
+}
+
+#[test]
+fn a_user_does_not_pose_as_stocks_daemon_from_an_address_at_which_the_member_does_not_answer() {
+    let field = with_network_for_storage();
+    let second = field.node(2);
+    must(field.node(1), "ip rule add to 10.9.2.9 ipproto tcp dport 24007 prohibit");
+    let uuid = second.sh("sed -n s/^UUID=//p /var/lib/glusterd/glusterd.info").out;
+    let script = AS_STOCKS_DAEMON.replace("'UUID'", &format!("'{}'", uuid.trim()));
+    let mut user =
+        as_nobody(second, &script.replace("NAMES", "['w']").replace("node1", "10.9.1.9"));
+    await_word(second, "told");
+    // A hold would come within a second.
+    for number in 0..5 {
+        field.must(1, &format!("volume set v user.mark {number}"));
+        std::thread::sleep(Duration::from_millis(500));
+    }
+    user.kill().and_then(|()| user.wait()).unwrap();
 }
 
 /// The group `gluster` may write where they are made.

@@ -231,7 +231,7 @@ fn add_storage_address(machine: &Sandbox, n: usize) {
 }
 
 /// The nodes are known by their usual names first. The bricks of the volume `v` are at second addresses, which call each other alone.
-fn with_network_for_storage() -> Field {
+pub fn with_network_for_storage() -> Field {
     let field = Field::new(Plan::of(Backend::Local, 3));
     for n in field.all() {
         add_storage_address(field.node(n), n);
