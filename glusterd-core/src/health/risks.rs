@@ -2,8 +2,10 @@
 //!
 //! Pure. A new one is a row in `RISKS`.
 
-use super::finding::{Finding, Severity, finding};
-use crate::model::{Kind, Volume};
+use super::finding::{Finding, Severity, finding, of_volume};
+use crate::model::{Kind, Volume, VolumeSnapshot};
+use crate::options::lacking_protection;
+use crate::store::View;
 
 /// An option, whether its value is a risk, and what may come of it.
 type Risk = (&'static str, fn(&Volume, &str) -> bool, &'static str);
@@ -48,4 +50,20 @@ pub(super) fn risky_options(volume: &Volume) -> impl Iterator<Item = Finding> + 
         let risky = finding("option-risky", Severity::Warning, &about, reason, remedy);
         Finding { volume: Some(name.to_string()), ..risky }
     })
+}
+
+/// A snapshot keeps the options of its time, and anybody whom these let in can mount it while it is active.
+pub(super) fn open_snapshot(view: &View, snapshot: &VolumeSnapshot) -> Option<Finding> {
+    let volume = view.volumes.get(snapshot.parent()).filter(|_| snapshot.is_active())?;
+    let keys = lacking_protection(&volume.options, &snapshot.volume.options);
+    let (name, volume) = (&snapshot.name, volume.name.as_str());
+    let reason = format!(
+        "The snapshot {name} is active with former values of {}: clients that {volume} keeps out may read it",
+        Some(keys.join(", ")).filter(|it| !it.is_empty())?
+    );
+    let remedy = format!("'gluster snapshot deactivate {name}'");
+    Some(of_volume(
+        volume,
+        finding("snapshot-open", Severity::Warning, name.as_str(), reason, remedy),
+    ))
 }

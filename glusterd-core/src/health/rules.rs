@@ -8,7 +8,7 @@ use super::finding::{Finding, Severity, finding, of_volume};
 use super::keyless::KeylessMember;
 use super::misplaced::MisplacedMember;
 use super::report::NodeReport;
-use super::risks::risky_options;
+use super::risks::{open_snapshot, risky_options};
 use super::servers::ServerFacts;
 use super::symptoms::of_symptom;
 use crate::model::{
@@ -83,6 +83,7 @@ pub fn findings(facts: PoolFacts<'_>) -> Vec<Finding> {
     found.extend(
         facts.split_brain.iter().map(|(volume, files)| split_brain(volume.as_str(), *files)),
     );
+    found.extend(facts.view.snapshots.values().filter_map(|it| open_snapshot(facts.view, it)));
     for volume in facts.view.volumes.values() {
         found.extend(risky_options(volume));
         found.extend(task_failed(volume));

@@ -10,7 +10,7 @@ use crate::model::{
     VolumeSnapshot, errno,
 };
 use crate::ops::{Access, Commit, Operation, PlanContext};
-use crate::options::end_export;
+use crate::options::{end_export, keep_protection};
 use crate::rpc::Dict;
 use crate::store::{Edit, View};
 use async_trait::async_trait;
@@ -87,13 +87,17 @@ impl Operation for CloneSnapshot {
         for (number, brick) in new.bricks.iter_mut().enumerate() {
             brick.id = format!("{name}-client-{number}");
         }
+        let mut options = options_of_clone(source);
+        if let Some(parent) = cx.view.volumes.get(snapshot.parent()) {
+            keep_protection(&parent.options, &mut options);
+        }
         let [_, user, password, _] = cx.fresh;
         let clone = Volume {
             name: name.clone(),
             id: VolumeId(new.id),
             status: Status::Created,
             bricks: new.bricks,
-            options: options_of_clone(source),
+            options,
             credentials: Credentials { username: user.to_string(), password: password.to_string() },
             version: 1,
             restored_from_snap: snapshot.id,

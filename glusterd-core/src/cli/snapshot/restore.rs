@@ -12,7 +12,7 @@ use crate::model::{
     Brick, Refusal, ReplicationSession, ReplicationState, SCHEDULE, Volume, VolumeSnapshot, errno,
 };
 use crate::ops::{Access, Commit, GetSnapshotSpace, Operation, PlanContext};
-use crate::options::{end_export, is_exported};
+use crate::options::{end_export, is_exported, keep_protection};
 use crate::rpc::Dict;
 use crate::store::Edit;
 use async_trait::async_trait;
@@ -22,7 +22,7 @@ pub struct RestoreSnapshot {
     pub name: String,
 }
 
-/// Who the volume is stays; what it was is the snapshot's. When snapshots are taken is a matter of today.
+/// Who the volume is stays; what it was is the snapshot's. When snapshots are taken, and who is kept out, are matters of today.
 fn restored(volume: &Volume, snapshot: &VolumeSnapshot) -> Volume {
     let copy = &snapshot.volume;
     let mut options = copy.options.reversed();
@@ -30,6 +30,7 @@ fn restored(volume: &Volume, snapshot: &VolumeSnapshot) -> Volume {
         Some(schedule) => options.set(SCHEDULE, schedule),
         None => drop(options.remove(SCHEDULE)),
     }
+    keep_protection(&volume.options, &mut options);
     Volume {
         name: volume.name.clone(),
         id: volume.id,
