@@ -70,6 +70,13 @@ pub(super) fn gfproxyd(build: Build<'_>) -> Result<Graph, VolgenError> {
     set_login(server, volume, &own);
     if again.options.is_on("config.gfproxyd") {
         set_certificate_names(server, &again, &own);
+        // A name in a certificate is enough to get in, so what keeps certificates out of the bricks has to do so here too.
+        if again.options.is_on("server.ssl") {
+            set_ssl(server, &again);
+            if let Some(rejected) = volume.options.value("auth.reject") {
+                server.set(format!("auth.addr.{own}.reject"), rejected);
+            }
+        }
     }
     // A second pass, without the rewrites of client graphs: it overwrites some of them.
     plain(&mut graph, &again);
@@ -104,15 +111,17 @@ pub(super) fn snapd(build: &Build<'_>) -> Result<Graph, VolgenError> {
     Ok(graph)
 }
 
-/// One client, for the quota crawl of one brick; of the options only `client.ssl` counts.
+/// One client, for the quota crawl of one brick; of the options only those of encryption count. Stock leaves out `ssl.*`, and
+/// its crawl does not reach bricks with certificates of their own.
 pub(super) fn client_per_brick(mut build: Build<'_>, index: usize) -> Result<Graph, VolgenError> {
     let brick = build.volume.bricks.get(index);
     let brick = brick.ok_or_else(|| VolgenError::new(format!("no brick {index}")))?;
-    let ssl = build.options.value("client.ssl").map(str::to_owned);
-    build.options = Default::default();
-    if let Some(ssl) = ssl {
-        build.options.set("client.ssl", ssl);
-    }
+    let all = std::mem::take(&mut build.options);
+    let counts =
+        |key: &str| key == "client.ssl" || key.starts_with("ssl.") && all.is_on("client.ssl");
+    all.iter()
+        .filter(|(key, _)| counts(key))
+        .for_each(|(key, value)| build.options.set(key, value));
     let mut graph = Graph::default();
     client(&mut graph, &build, brick.id.clone(), Some(&brick.host), &brick.path, "tcp");
     Ok(graph)

@@ -158,9 +158,26 @@ fn every_server_of_a_volume_admits_the_same_certificates() {
         volume.options.set(key, "on");
     }
     volume.options.set("auth.ssl-allow", "a,b");
+    volume.options.set("auth.reject", "192.0.2.7");
+    volume.options.set("ssl.crl-path", "/revoked");
     for spec in [Spec::Brick(0), Spec::Snapd, Spec::Gfproxyd] {
         let text = graph(&volume, spec, &facts()).unwrap().text();
         let path = text.split("option auth-path ").nth(1).unwrap().lines().next().unwrap();
         assert!(text.contains(&format!("auth.login.{path}.ssl-allow a,b\n")), "{spec:?}: {text}");
+        let server = text.split("type protocol/server").nth(1).unwrap();
+        assert!(
+            server.contains(&format!("auth.addr.{path}.reject 192.0.2.7\n")),
+            "{spec:?}: {text}"
+        );
+        assert!(server.contains("ssl-crl-path /revoked\n"), "{spec:?}: {text}");
     }
+}
+
+#[test]
+fn the_crawl_of_quota_has_the_volumes_certificate() {
+    let mut volume = volume(LAYOUTS[0], 2);
+    volume.options.set("client.ssl", "on");
+    volume.options.set("ssl.own-cert", "/own.pem");
+    let text = graph(&volume, Spec::ClientPerBrick(0), &facts()).unwrap().text();
+    assert!(text.contains("ssl-own-cert /own.pem\n"), "{text}");
 }
