@@ -190,7 +190,7 @@ impl MirrorSpecs {
             true => volgen::lookup_in_snapshot(&view.snapshots, id, trusted),
             false => volgen::lookup(&view.volumes, id, trusted),
         };
-        found.or_else(|| renamed(&view, id).filter(|_| trusted))
+        found.or_else(|| renamed(&view, id))
     }
 
     /// A brick of release 10 that starts or still runs where 11 is installed: it does not know all
@@ -542,6 +542,8 @@ mod tests {
             ("v1.vm.d-b0.vol", FakeHost::new(1).addresses("vm").await.unwrap());
         let from = || tcp(&translated[0].to_string());
         check(&[file], "v1.vm.d-b0", from(), Some(file)).await;
+        check(&[file], "v1.former.d-b0", from(), Some(file)).await;
+        check(&[file], "v1.former.d-b0", tcp("10.0.0.9"), None).await;
         check(&["v1-shd.vol"], "shd/v1", from(), None).await;
     }
 

@@ -182,9 +182,15 @@ impl Supervisor {
         let unfit = process_memory::unfit_for(&*self.host, volume, &brick.path).await;
         let warn =
             |error: &_| tracing::warn!(path = brick.path, %error, "a brick shares no process");
-        let unfit = unfit.inspect_err(warn).ok()?;
-        let (_, running) =
-            brick::companion(view, volume, &brick.path, &self.bricks.lock(), &unfit)?;
+        let mut unfit = unfit.inspect_err(warn).ok()?;
+        let running = loop {
+            let (key, running) =
+                brick::companion(view, volume, &brick.path, &self.bricks.lock(), &unfit)?;
+            if !self.calls_former_name(view, &key).await {
+                break running;
+            }
+            unfit.insert(running.pid);
+        };
         self.forget_reloads(volume, brick).await;
         let volfile = self.host.dirs().brick_volfile(volume, brick);
         let call = ProcessCall::new(BrickProc::ATTACH, &volfile, Dict::new(), ATTACH_BOUND);

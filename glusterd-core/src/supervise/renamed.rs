@@ -9,6 +9,12 @@ use super::supervisor::Supervisor;
 use crate::host::Process;
 use crate::model::{Brick, Volume, strip_dash_path};
 use crate::store::View;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Longest wait for the name service.
+const NAME_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Supervisor {
     /// The process that this pid file names, if it is the brick's.
@@ -47,6 +53,48 @@ impl Supervisor {
             }
         }
         None
+    }
+
+    /// The name by which the process of this brick asks for its volfiles.
+    async fn server_of(&self, key: &BrickKey) -> Option<String> {
+        let pid_file = self.bricks.lock().get(key)?.pid_file.clone();
+        Some(self.host.process_of(&pid_file).await?.option("-s")?.to_owned())
+    }
+
+    /// Running bricks that ask for their volfiles by a former name, which does not lead to this node any more; each with that name.
+    pub async fn with_lost_name(&self, view: &View) -> Vec<(BrickKey, String)> {
+        let (mut found, mut judged) = (Vec::new(), BTreeMap::new());
+        for volume in view.started() {
+            for (_, brick) in volume.local_bricks(view.me) {
+                let key = BrickKey::new(&volume.name, &brick.path);
+                let Some(name) = self.server_of(&key).await.filter(|it| *it != brick.host) else {
+                    continue;
+                };
+                if !judged.contains_key(&name) {
+                    judged.insert(name.clone(), self.is_lost(&name, &brick.host).await);
+                }
+                found.extend(judged[&name].then_some((key, name)));
+            }
+        }
+        found
+    }
+
+    /// While the present name leads nowhere either, the name service is at fault.
+    async fn is_lost(&self, former: &str, present: &str) -> bool {
+        let look_up =
+            async |name| timeout(NAME_TIMEOUT, self.host.addresses(name)).await.ok()?.ok();
+        let Some(mut right) = look_up(present).await else { return false };
+        right.extend(self.host.own_addresses().unwrap_or_default());
+        let found = look_up(former).await.unwrap_or_default();
+        !found.iter().any(|it| it.is_loopback() || right.contains(it))
+    }
+
+    /// Whether the process of this brick asks for its volfiles by a name that no brick here has any more. It hears of no change once
+    /// that name is given up, so bricks that are started anew do not join it.
+    pub(super) async fn calls_former_name(&self, view: &View, key: &BrickKey) -> bool {
+        let Some(server) = self.server_of(key).await else { return false };
+        let mut own = view.volumes.values().flat_map(|it| it.local_bricks(view.me));
+        !own.any(|(_, brick)| brick.host == server)
     }
 
     pub(super) async fn rename_brick(&self, view: &View, key: &BrickKey) {

@@ -301,6 +301,27 @@ async fn multiplexed_bricks_share_a_process_until_the_last() {
     assert_eq!(node.host.processes(), []);
 }
 
+#[tokio::test]
+async fn a_brick_joins_no_process_that_calls_the_nodes_former_name() {
+    let volumes = vec![volume("v", &["/bricks/a"]), volume("w", &["/bricks/c"])];
+    let mut node = SupervisedNode::new(volumes).await;
+    node.view = with_global(node.view, "cluster.brick-multiplex", "on");
+    assert_eq!(node.converge().await, [""; 0]);
+    let former = node.pid("v", "/bricks/a");
+    for text in ["v", "w"] {
+        node.change(text, |it| it.bricks[0].host = "new".into());
+        prepare(&node.host, node.view.volume(text).unwrap()).await;
+    }
+    for text in ["v", "w"] {
+        for status in [Status::Stopped, Status::Started] {
+            node.change(text, |it| (it.status, it.start_epoch) = (status, it.start_epoch + 1));
+            assert_eq!(node.converge().await, [""; 0]);
+        }
+    }
+    assert_ne!(node.pid("v", "/bricks/a"), former);
+    assert_eq!(node.pid("v", "/bricks/a"), node.pid("w", "/bricks/c"));
+}
+
 /// The next daemon stops one volume, or finds a brick gone, before it has adopted the other bricks of the process.
 #[tokio::test]
 async fn a_shared_process_is_not_ended_for_one_volume() {
