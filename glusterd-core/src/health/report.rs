@@ -67,6 +67,17 @@ pub enum Symptom {
         brick: String,
         other: String,
     },
+    /// It runs with another encryption than its volume's options ask for.
+    FormerEncryption {
+        volume: String,
+        brick: String,
+    },
+    /// It asks for its volfile by a former `name` of its node, which does not lead there any more.
+    BrickNameLost {
+        volume: String,
+        brick: String,
+        name: String,
+    },
     /// Its process lacks a thread that signs files for bitrot detection.
     SignerMissing {
         volume: String,
@@ -200,14 +211,7 @@ pub fn report(own: OwnState<'_>) -> NodeReport {
     symptoms.extend(set_back.map(|(volume, brick)| Symptom::BrickSetBack { volume, brick }));
     let unsigned = own.without_signer.iter().filter_map(|key| named(own.view, key));
     symptoms.extend(unsigned.map(|(volume, brick)| Symptom::SignerMissing { volume, brick }));
-    for (key, other) in &own.sample.swapped {
-        let (named, other) = (named(own.view, key), other.clone());
-        symptoms.extend(named.map(|(volume, brick)| Symptom::BrickSwapped {
-            volume,
-            brick,
-            other,
-        }));
-    }
+    symptoms.extend(of_starts(own));
     for key in &own.sample.silent {
         let named = named(own.view, key);
         symptoms.extend(named.map(|(volume, brick)| Symptom::BrickSilent { volume, brick }));
@@ -244,6 +248,30 @@ pub fn report(own: OwnState<'_>) -> NodeReport {
         more,
         clients: clients.take(BRICKS_MAX).collect(),
     }
+}
+
+/// Of bricks that go on with something that they got at their start.
+fn of_starts(own: OwnState<'_>) -> Vec<Symptom> {
+    let mut symptoms = Vec::new();
+    let outdated = own.sample.former_encryption.iter().filter_map(|key| named(own.view, key));
+    symptoms.extend(outdated.map(|(volume, brick)| Symptom::FormerEncryption { volume, brick }));
+    for (key, other) in &own.sample.swapped {
+        let (named, other) = (named(own.view, key), other.clone());
+        symptoms.extend(named.map(|(volume, brick)| Symptom::BrickSwapped {
+            volume,
+            brick,
+            other,
+        }));
+    }
+    for (key, name) in &own.sample.lost_names {
+        let (named, name) = (named(own.view, key), name.clone());
+        symptoms.extend(named.map(|(volume, brick)| Symptom::BrickNameLost {
+            volume,
+            brick,
+            name,
+        }));
+    }
+    symptoms
 }
 
 fn down(view: &View, dead: &DeadProcess) -> Option<Symptom> {

@@ -49,6 +49,10 @@ pub struct NodeSample {
     pub stalled: BTreeSet<BrickKey>,
     /// Bricks that run with the files of another one, each with its `HOST:PATH`.
     pub swapped: Vec<(BrickKey, String)>,
+    /// Bricks that run with another encryption than their volume's options ask for.
+    pub former_encryption: Vec<BrickKey>,
+    /// Bricks that ask for their volfiles by a name that does not lead here any more, each with that name.
+    pub lost_names: Vec<(BrickKey, String)>,
     /// Bricks whose files to heal become more and more.
     pub heal_grows: BTreeSet<BrickKey>,
     /// What this node has counted for the last task of each volume.
@@ -147,6 +151,8 @@ impl Sampler {
             let disconnected_mounts =
                 mounts.note(disconnected(&*self.host, &view).await, Instant::now());
             let sample = NodeSample {
+                former_encryption: self.supervisor.with_former_encryption(&view).await,
+                lost_names: self.supervisor.with_lost_name(&view).await,
                 swapped: self.swapped(&view, &bricks).await,
                 bricks,
                 silent,

@@ -24,6 +24,10 @@ pub(super) fn of_symptom(node: &str, symptom: &Symptom) -> Option<Finding> {
         Symptom::BrickStalled { volume, brick } => brick_stalled(node, volume, brick),
         Symptom::BrickSetBack { volume, brick } => brick_set_back(node, volume, brick),
         Symptom::BrickSwapped { volume, brick, other } => brick_swapped(node, volume, brick, other),
+        Symptom::FormerEncryption { volume, brick } => former_encryption(volume, brick),
+        Symptom::BrickNameLost { volume, brick, name } => {
+            brick_name_lost(node, volume, brick, name)
+        }
         Symptom::SignerMissing { volume, brick } => signer_missing(node, volume, brick),
         Symptom::ServiceDown { service, volume } => service_down(node, service, volume.as_deref()),
         Symptom::MountDisconnected(mount) => mount_disconnected(node, mount),
@@ -164,6 +168,29 @@ fn brick_swapped(node: &str, volume: &str, brick: &str, other: &str) -> Finding 
          meant to be here: 'rm {path}/{BRICK_ID_FILE}' on {node}"
     );
     of_volume(volume, finding("brick-swapped", Severity::Error, brick, reason, remedy))
+}
+
+fn former_encryption(volume: &str, brick: &str) -> Finding {
+    let reason = format!(
+        "The brick {brick} of {volume} was started with other values of server.ssl or ssl.*, and keeps them. It may let clients in \
+         without a valid certificate, and new mounts may not reach it"
+    );
+    let remedy = format!(
+        "Unmount the volume, then 'gluster volume stop {volume}' and 'gluster volume start {volume}'"
+    );
+    of_volume(volume, finding("encryption-outdated", Severity::Error, brick, reason, remedy))
+}
+
+fn brick_name_lost(node: &str, volume: &str, brick: &str, name: &str) -> Finding {
+    let reason = format!(
+        "The brick {brick} of {volume} asks for its options by the name {name}, which does not lead to {node} any more. After a restart \
+         of glusterd there it gets no new ones, also none that keep clients out"
+    );
+    let remedy = format!(
+        "Have the brick started anew, as by a reboot of {node}. Until then, and unless {name} is another machine's name by now, put it \
+         into /etc/hosts there"
+    );
+    of_volume(volume, finding("brick-name-lost", Severity::Error, brick, reason, remedy))
 }
 
 fn thin_arbiter_away(node: &str, volume: &str, address: &str) -> Finding {

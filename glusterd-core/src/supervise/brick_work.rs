@@ -126,10 +126,14 @@ impl Supervisor {
                 // A folder in memory may be there in its place, which a forced start has marked.
                 self.mount_brick(view, volume, brick).await?;
                 self.make_folder(&self.host.dirs().bricks_run(volume)).await?;
-                match self.attach_brick(view, volume, brick, &pid_file).await {
+                let running = match self.attach_brick(view, volume, brick, &pid_file).await {
                     Some(running) => running,
                     None => self.spawn_brick(view, volume, brick, &pid_file).await?,
+                };
+                if volume.snapshot.is_none() {
+                    self.note_encryption(volume, &brick.path, running.pid).await;
                 }
+                running
             }
         };
         if let Err(err) = self.ports.enter(&brick.path, running.port) {

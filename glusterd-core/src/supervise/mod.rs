@@ -19,6 +19,7 @@ mod counters;
 mod counting;
 mod detach_crashes;
 mod disk_reads;
+mod encryption;
 mod first_quorum;
 mod folder_history;
 mod index_heal;

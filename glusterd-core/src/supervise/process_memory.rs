@@ -6,11 +6,11 @@
 //! An empty file `PID.VALUE` in a folder for each of these says it, in memory as the processes are.
 //! Facts: xlators/protocol/server/src/server.c:1535-1557, server-handshake.c:412-425 (v10.3).
 
+use super::encryption::encryption_of;
 use crate::host::Host;
 use crate::model::{Volume, strip_dash_path};
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
-use xxhash_rust::xxh64::xxh64;
 
 fn top(host: &dyn Host) -> String {
     format!("{}/multiplexed", host.dirs().run)
@@ -18,13 +18,9 @@ fn top(host: &dyn Host) -> String {
 
 /// The folders, each with the value that the brick at `path` needs there.
 fn needs(host: &dyn Host, volume: &Volume, path: &str) -> [(String, String); 2] {
-    let is_encrypted = volume.options.is_on("server.ssl");
-    let of_tls = volume.options.iter().filter(|(key, _)| is_encrypted && key.starts_with("ssl."));
-    let of_tls: BTreeSet<(&str, &str)> = of_tls.collect();
-    let listener = xxh64(format!("{is_encrypted} {of_tls:?}").as_bytes(), 0);
     [
         (format!("{}/paths/{}", top(host), strip_dash_path(path)), volume.id.to_string()),
-        (format!("{}/listeners", top(host)), format!("{listener:016x}")),
+        (format!("{}/listeners", top(host)), encryption_of(volume)),
     ]
 }
 

@@ -4,6 +4,8 @@
 use std::time::Instant;
 
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::former_bricks::must;
+use super::operators::finds;
 use super::writer::Writer;
 
 const NODES: [usize; 3] = [1, 2, 3];
@@ -90,4 +92,23 @@ fn nodes_get_other_names_under_a_writing_client() {
     let entry = entry.lines().find(|line| line.contains("node rename node3 other3")).unwrap();
     let undone = field.node(1).sh(&format!("glusterd undo {}", entry.split(' ').next().unwrap()));
     assert!(undone.out.contains("glusterd node rename other3 node3"), "{undone:?}");
+}
+
+#[test]
+fn a_brick_that_still_needs_the_former_name_is_named() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node2:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    must(field.node(1), "glusterd node rename node2 other2 --yes");
+    field.edit_hosts(2, "/ node2$/d");
+    field.kill(2);
+    field.start(2);
+    finds(field.node(1), &["brick-name-lost"], 2);
+    must(field.node(2), "echo 10.9.2.2 node2 >> /run/hosts");
+    finds(field.node(1), &[], 0);
+    field.must(1, "volume set v features.read-only on");
+    field.until("the brick has the option", SETTLE, |field| {
+        field.client.sh("touch /mnt/m/new").exit != 0
+    });
 }

@@ -2,7 +2,10 @@
 //! upstream's tests/ssl.rc makes them.
 
 use super::field::{Backend, Field, Plan};
+use super::former_bricks::must;
+use super::operators::finds;
 use super::pool::{Pool, host};
+use super::sandbox::{Kind, Sandbox};
 
 /// Sets `$ssl` to the folder in which the installed GlusterFS looks for certificates.
 const FOLDER: &str = "ssl=$(dirname $(grep -aoh '/[a-z/]*/glusterfs.pem' /usr/lib/*/glusterfs/*/rpc-transport/socket.so))";
@@ -132,6 +135,27 @@ fn a_login_opens_no_volume_that_names_its_certificates() {
     };
     assert!(reads_with("Anyone"));
     assert!(!reads_with("Somebody"));
+}
+
+/// With stock's daemon nothing tells of it.
+#[test]
+fn a_brick_that_runs_without_the_encryption_of_its_options_is_named() {
+    let machine = Sandbox::started(Kind::Ours);
+    let certificates = CERTIFICATES.replace("touch /var/lib/glusterd/secure-access", "");
+    must(&machine, &format!("{FOLDER}; {certificates}"));
+    machine.must("volume create v node1:/srv/b/v force");
+    machine.must("volume start v");
+    machine.must("volume set v server.ssl on");
+    let in_the_clear = "mount -t glusterfs node1:/v /mnt/m && touch /mnt/m/file && umount /mnt/m";
+    must(&machine, in_the_clear);
+    finds(&machine, &["encryption-outdated"], 2);
+    machine.end("TERM");
+    machine.start();
+    finds(&machine, &["encryption-outdated"], 2);
+    machine.must("volume stop v");
+    machine.must("volume start v");
+    finds(&machine, &[], 0);
+    assert_ne!(machine.sh(in_the_clear).exit, 0);
 }
 
 #[test]
