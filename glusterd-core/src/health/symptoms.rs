@@ -165,7 +165,7 @@ fn brick_swapped(node: &str, volume: &str, brick: &str, other: &str) -> Finding 
     );
     let remedy = format!(
         "End its process on {node}, mount each disk at its own place, then 'gluster volume start {volume} force'. If the files are \
-         meant to be here: 'rm {path}/{BRICK_ID_FILE}' on {node}"
+         meant to be here, and are not those of an arbiter, which have no data: 'rm {path}/{BRICK_ID_FILE}' on {node}"
     );
     of_volume(volume, finding("brick-swapped", Severity::Error, brick, reason, remedy))
 }

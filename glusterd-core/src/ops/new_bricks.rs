@@ -46,7 +46,7 @@ impl JoiningBricks {
         let advice = match (listed(Some(false)), listed(None)) {
             (down, _) if !down.is_empty() => format!(
                 "The change was made, and these new bricks do not run: {down}. Put the cause right and run 'gluster volume start \
-                 {name} force', or take them out again."
+                 {name} force'. Taking them out by 'remove-brick' with 'force' gives up the files that their sets have got."
             ),
             (_, unknown) if !unknown.is_empty() => format!(
                 "The change was made, and it is not known whether these new bricks run: {unknown}. 'gluster volume status {name}' \

@@ -9,7 +9,9 @@ pub const LOST_DISK: &str = "its disk was lost";
 pub fn lost_disk(volume: &Volume, brick: &Brick) -> String {
     let (name, spec) = (&volume.name, brick.spec());
     if let Some(SnapshotOf { snapshot, .. }) = &volume.snapshot {
-        return format!("If {LOST_DISK}, the snapshot is: gluster snapshot delete {snapshot}");
+        return format!(
+            "If {LOST_DISK}, the snapshot's other bricks still have their files. Only if these are not needed: gluster snapshot delete {snapshot}"
+        );
     }
     let instead = match (&brick.mount, volume.layout.kind) {
         (None, _) => {

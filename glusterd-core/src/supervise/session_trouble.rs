@@ -86,10 +86,20 @@ impl SessionTrouble {
             SessionTrouble::ClockOff => format!(
                 "Let all nodes get their time from the same servers: 'timedatectl set-ntp true'. Changes \
                  made meanwhile may be missing at the other site. To send everything again: '{command} \
-                 stop', 'delete reset-sync-time', 'create push-pem force', 'start'"
+                 stop', 'delete reset-sync-time', {}, 'start'",
+                anew(session)
             ),
         }
     }
+}
+
+/// The commands that create the session again with its settings. Without `ignore-deletes` it would delete files at the other site.
+fn anew(session: &ReplicationSession) -> String {
+    let port =
+        session.setting("ssh-port").map(|port| format!("ssh-port {port} ")).unwrap_or_default();
+    let settings =
+        session.settings.iter().map(|(name, value)| format!(", 'config {name} \"{value}\"'"));
+    format!("'create {port}push-pem force'{}", String::from_iter(settings))
 }
 
 pub fn complaint(said: &str) -> SessionTrouble {
@@ -100,6 +110,18 @@ pub fn complaint(said: &str) -> SessionTrouble {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_session_that_is_made_anew_gets_its_settings_back() {
+        let mut session = crate::supervise::sample::session("far::sv");
+        session.set("ignore-deletes", Some("true"));
+        session.set("ssh-port", Some("2222"));
+        let volume = crate::supervise::sample::volume("v", &["/b"]);
+        let remedy = SessionTrouble::ClockOff.remedy(&volume, &session);
+        for step in ["'create ssh-port 2222 push-pem force'", "'config ignore-deletes \"true\"'"] {
+            assert!(remedy.contains(step), "{remedy}");
+        }
+    }
 
     #[test]
     fn what_ssh_says_is_understood() {

@@ -134,8 +134,9 @@ impl Supervisor {
             _ => format!("If the files are meant to be here: rm {}", brick_id_file(brick)),
         };
         Err(format!(
-            "{path} {why}. To have it healed instead, make the folder or its file system anew and run 'gluster volume reset-brick {name} \
-             {spec} {spec} commit force'. {keep}"
+            "{path} {why}. To have it healed instead, which takes other bricks of its set that run, put an empty folder or disk there and \
+             run 'gluster volume reset-brick {name} {spec} {spec} commit force'. Do not erase this one: it may have the only copy of some \
+             files. {keep}"
         ))
     }
 
