@@ -184,6 +184,14 @@ impl Dirs {
         format!("{}/geo-replication/{}", self.work, secondary.folder(primary))
     }
 
+    pub fn rebalance_log(&self, volume: &VolumeName) -> String {
+        format!("{}/{volume}-rebalance.log", self.log)
+    }
+
+    pub fn monitor_pid_folder() -> &'static str {
+        SOCKET_DIR
+    }
+
     /// Of the session's monitor on this node.
     pub fn monitor_pid_file(primary: &VolumeName, secondary: &SecondaryVolume) -> String {
         format!("{SOCKET_DIR}/gsyncd-{primary}-{}-{}.pid", secondary.host, secondary.volume)

@@ -127,7 +127,7 @@ impl LocalNode {
         let session = volume.sessions.iter().find(|session| session.number == asked.session);
         let Some(session) = session else { return Ok(()) };
         // A node that is held has not heard of the stop. Its workers would note their time again, and the next session leave files out.
-        if session.state.is_active() {
+        if session.state.is_active() || self.supervisor.has_monitor(volume, session).await {
             return Err(Refusal::staged("The session is still active on this node"));
         }
         for remote_id in [session.remote_id].into_iter().chain(asked.new_remote_id.map(VolumeId)) {

@@ -197,3 +197,20 @@ async fn nothing_is_logged_where_somebody_else_has_been_first() {
     assert!(why.contains("v_node3_sv: it is no folder of root's"), "{why}");
     assert_eq!(std::fs::read_dir(&elsewhere).unwrap().count(), 0);
 }
+
+#[tokio::test]
+async fn the_next_daemon_ends_the_monitor_of_a_session_that_was_deleted_meanwhile() {
+    let mut node = ReplicatingNode::new();
+    node.be(ReplicationState::Started).await;
+    let after_restart = async |volume: Volume| {
+        let next = ReplicatingNode::on(node.host.clone(), volume.clone());
+        let view = crate::store::View {
+            freshness: crate::store::Freshness::Current,
+            ..sample::view(vec![volume])
+        };
+        next.supervisor.converge(Arc::new(view), &[]).await;
+        next.monitors()
+    };
+    assert_eq!(after_restart(node.volume.clone()).await.len(), 1);
+    assert_eq!(after_restart(Volume { sessions: vec![], ..node.volume.clone() }).await, [0; 0]);
+}

@@ -11,7 +11,7 @@ use super::replication::{
 use super::supervisor::Supervisor;
 use crate::host::{Dirs, Process, ProcessRef, Signal};
 use crate::mirror::replication::{as_files_say, conf, is_same_conf, note, note_path, settings};
-use crate::model::{ReplicationState, SecondaryVolume, VolumeName};
+use crate::model::{ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeName};
 use crate::store::View;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
@@ -165,6 +165,40 @@ impl Supervisor {
         let is_paused = wanted == ReplicationState::Started;
         record.state = MonitorState::Running { process, is_paused, since: Instant::now() };
         record
+    }
+
+    /// Whether the session's monitor runs here, also if this daemon has yet to find it.
+    pub async fn has_monitor(&self, volume: &Volume, session: &ReplicationSession) -> bool {
+        let pid_file = Dirs::monitor_pid_file(&volume.name, &session.secondary);
+        self.monitor_of(&pid_file, &conf_file(self.host.dirs(), volume, session)).await.is_some()
+    }
+
+    /// Ends the monitors of sessions that were deleted while no daemon ran here. They would go on writing to the other site.
+    pub(super) async fn end_stray_monitors(&self, view: &View) {
+        let files = self.host.list(Dirs::monitor_pid_folder()).await.unwrap_or_default();
+        for file in files.iter().filter(|it| it.starts_with("gsyncd-") && it.ends_with(".pid")) {
+            let pid_file = format!("{}/{file}", Dirs::monitor_pid_folder());
+            let Some(process) = self.host.process_of(&pid_file).await else { continue };
+            let primary =
+                process.args.iter().find_map(|it| VolumeName::parse(it.strip_prefix(':')?));
+            let secondary = process.args.iter().find_map(|it| SecondaryVolume::parse(it));
+            let Some((primary, secondary)) = primary.zip(secondary) else { continue };
+            let folder = secondary.folder(&primary);
+            let is_gone = match view.volumes.get(&primary) {
+                Some(volume) => {
+                    volume.sessions.iter().all(|it| it.secondary.folder(&primary) != folder)
+                }
+                None => view.deleted.has_name(primary.as_str()),
+            };
+            // One that only stock's daemon has known may be lacking in the pool by mistake.
+            let note = format!("{}/coordination/sessions/{folder}", self.host.dirs().work);
+            if is_gone && self.host.read(&note, FILE_BYTES_MAX).await.is_ok() {
+                tracing::warn!(%primary, %secondary, "the monitor of a session that was deleted is ended");
+                if let Err(why) = self.end_monitor(&primary, &secondary, Some(process.pid)).await {
+                    tracing::error!(why, "a process that nothing wants stays");
+                }
+            }
+        }
     }
 
     async fn monitor_of(&self, pid_file: &str, conf_file: &str) -> Option<Process> {

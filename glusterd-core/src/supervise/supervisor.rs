@@ -192,6 +192,7 @@ impl Supervisor {
         if view.freshness == Freshness::Current && !self.strays_ended.swap(true, Ordering::Relaxed)
         {
             self.end_strays(&view).await;
+            self.end_stray_monitors(&view).await;
             super::folder_history::FolderHistory::prune(&*self.host, &view).await;
         }
         let names: BTreeSet<VolumeName> = match volumes {
