@@ -1,7 +1,7 @@
 //! What commands share: reading requests, finding volumes, nodes and their refusals.
 
 use crate::model::{Brick, NodeId, Refusal, Volume, errno};
-use crate::ops::{GetStatus, NodeError, NodeStatus, PlanContext, Request, Responses};
+use crate::ops::{GetBrickRoot, GetStatus, NodeError, NodeStatus, PlanContext, Request, Responses};
 use crate::rpc::Dict;
 use crate::store::View;
 use std::collections::{BTreeMap, BTreeSet};
@@ -184,6 +184,24 @@ impl PoolStatus {
         PoolStatus(
             responses.into_iter().filter_map(|(node, rows)| Some((node, rows.ok()?))).collect(),
         )
+    }
+
+    /// Counts those of a stopped volume's bricks as online whose folders can be read and have its mark.
+    pub async fn count_readable(
+        &mut self,
+        cx: &PlanContext<'_>,
+        volume: &Volume,
+        mut bricks: Vec<&Brick>,
+    ) {
+        bricks.retain(|brick| self.0.contains_key(&brick.node));
+        let look =
+            |it: &&Brick| (it.node, GetBrickRoot { path: it.path.clone(), volume_id: volume.id.0 });
+        let roots = cx.ask_each(bricks.iter().map(look).collect()).await;
+        for (brick, (node, root)) in bricks.into_iter().zip(roots) {
+            let rows = self.0.get_mut(&node).into_iter().flat_map(|status| &mut status.bricks);
+            let is_readable = root.err().is_none_or(|error| error.is_of_older_build());
+            rows.filter(|row| row.path == brick.path).for_each(|row| row.online = is_readable);
+        }
     }
 
     pub fn node(&self, node: NodeId) -> Option<&NodeStatus> {

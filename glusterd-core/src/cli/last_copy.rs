@@ -5,8 +5,9 @@
 
 use super::common::PoolStatus;
 use super::new_copies::{copies_that_count, empty_copies, lacking_names};
+use super::restarted::await_returning_mounts;
 use crate::host::FragmentVersions;
-use crate::model::{Brick, Kind, Layout, NodeId, Refusal, Volume, daemon_port};
+use crate::model::{Brick, Kind, Layout, NodeId, Refusal, Status, Volume, daemon_port};
 use crate::ops::{
     ContactPort, FindMounts, FindUnhealed, GetFragmentVersions, GetStatus, PlanContext, Responses,
 };
@@ -26,7 +27,8 @@ struct Handover<'a> {
     staying: Vec<&'a Brick>,
 }
 
-/// Which bricks run of the sets that hand files over, for the checks below. `positions`: of the bricks that leave.
+/// Which bricks run of the sets that hand files over, for the checks below; of a stopped volume, which would. `positions`: of the bricks
+/// that leave.
 ///
 /// # Errors
 /// The node of one of them is in the pool and does not say.
@@ -37,13 +39,17 @@ pub async fn status_of_sets(
 ) -> Result<PoolStatus, Refusal> {
     let stays_in_part = |at: &usize| set_of(volume, *at).any(|(it, _)| !positions.contains(&it));
     let leaving: Vec<usize> = positions.iter().copied().filter(stays_in_part).collect();
-    let bricks = leaving.iter().flat_map(|at| set_of(volume, *at));
-    let holders: BTreeSet<NodeId> = bricks.map(|(_, brick)| brick.node).collect();
+    let bricks = Vec::from_iter(leaving.iter().flat_map(|at| set_of(volume, *at)).map(|it| it.1));
+    let holders: BTreeSet<NodeId> = bricks.iter().map(|brick| brick.node).collect();
     let nodes = cx.alive().into_iter().filter(|node| holders.contains(node)).collect();
     let asked = GetStatus { volume: volume.name.to_string(), detail: false };
     let responses = cx.ask_all(nodes, asked).await;
     refuse_silent(volume, &leaving, &responses)?;
-    Ok(PoolStatus::of(responses))
+    let mut status = PoolStatus::of(responses);
+    if volume.status == Status::Stopped {
+        status.count_readable(cx, volume, bricks).await;
+    }
+    Ok(status)
 }
 
 /// A node that has gone meanwhile counts as one that is away.
@@ -236,6 +242,7 @@ pub async fn refuse_quorum_of_fewer(
 
 /// For a brick that runs. If it or its node does not say, it may have some.
 async fn has_mounts(cx: &PlanContext<'_>, volume: &Volume, brick: &Brick) -> bool {
+    await_returning_mounts(cx, volume).await;
     let mounts = cx.ask(brick.node, FindMounts { volume: volume.name.to_string() }).await;
     !mounts.is_ok_and(|found| found.get(&brick.path).is_some_and(BTreeSet::is_empty))
 }

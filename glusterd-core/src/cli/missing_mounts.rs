@@ -4,8 +4,10 @@
 //! are asked who is connected, and while a member is away a missing mount is a reason to refuse. At other times it is one only if no daemon
 //! serves it: a mount of a folder reaches a new brick only after the rebalance, and behind NAT one machine may count as two. Stock's daemon never looks.
 
+use super::absent_daemons::{first_without_daemon, names_of_away, refuse_unseen_mounts};
 use super::common::holders;
 use super::last_copy::set_of;
+use super::restarted::await_returning_mounts;
 use crate::health::MountsByBrick;
 use crate::model::{Brick, NodeId, Refusal, Volume};
 use crate::ops::{
@@ -161,6 +163,7 @@ pub async fn refuse_mounts_without_server(
     volume: &Volume,
     force: bool,
 ) -> Result<(), Refusal> {
+    refuse_unseen_mounts(cx, volume).await?;
     let Some(first) = names_of_away(cx).next().filter(|_| volume.is_started()) else {
         return Ok(());
     };
@@ -189,6 +192,7 @@ pub async fn refuse_mounts_of_absent_member(
     cx: &PlanContext<'_>,
     volume: &Volume,
 ) -> Result<(), Refusal> {
+    refuse_unseen_mounts(cx, volume).await?;
     let Some(away) = names_of_away(cx).next().filter(|_| volume.is_started()) else {
         return Ok(());
     };
@@ -242,6 +246,7 @@ async fn lasting(
     time: Duration,
     find: FindUnserved,
 ) -> Option<String> {
+    await_returning_mounts(cx, volume).await;
     let (mut nodes, begun) = (holders(cx.view, volume), Instant::now());
     loop {
         let mounts = mounts_at_bricks(cx, volume, &mut nodes).await;
@@ -277,18 +282,6 @@ fn drop_strangers(served: &mut BTreeSet<String>, mounts: &BTreeMap<NodeId, Mount
         served.iter().filter_map(|at| Some(at.strip_suffix(OTHER_NETWORK)?.to_owned())),
     );
     served.retain(|at| NodeId::parse(at).is_some() || is_let_in(at) || elsewhere.contains(at));
-}
-
-fn names_of_away<'a>(cx: &PlanContext<'a>) -> impl Iterator<Item = &'a String> {
-    let away = cx.view.others().filter(|peer| !cx.view.alive.contains(&peer.id));
-    away.filter_map(|peer| peer.hostnames.first())
-}
-
-/// A member that is away while its machine answers.
-async fn first_without_daemon(cx: &PlanContext<'_>) -> Option<String> {
-    let contact = |host: &String| (cx.view.me, ContactHost { host: host.clone() });
-    let answers = cx.ask_each(names_of_away(cx).map(contact).collect()).await;
-    answers.into_iter().find_map(|(_, host)| host.ok()?)
 }
 
 /// Nodes that do not answer are taken out of `nodes`: each further look would wait as long again for them.

@@ -3,6 +3,7 @@
 //! A command parses its dict, decides on one change and writes the reply; `ops` drives it. One of stock's has a row
 //! in `table`; for one of our own see CONTRIBUTING.md.
 
+mod absent_daemons;
 mod add_brick;
 mod bitrot;
 mod bricks;
@@ -44,6 +45,7 @@ mod replacement_marks;
 mod replication;
 mod replication_workers;
 mod reset;
+mod restarted;
 mod root_attributes;
 mod second_names;
 mod set;

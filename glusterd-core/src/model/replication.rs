@@ -135,6 +135,11 @@ pub struct ReplicationSession {
 }
 
 impl ReplicationSession {
+    /// Whether the workers of a set decide by a lock which of them replicates.
+    pub fn uses_meta_volume(&self) -> bool {
+        self.setting("use-meta-volume").and_then(super::boolean) == Some(true)
+    }
+
     /// Adds the state and the settings that it lacks and another node has for it, if it may be incomplete.
     pub fn complete_from(&mut self, other: &ReplicationSession) {
         if !self.may_be_incomplete {

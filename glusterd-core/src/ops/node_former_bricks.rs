@@ -45,7 +45,9 @@ impl LocalNode {
         brick: &Brick,
         force: bool,
     ) -> Result<(), Refusal> {
-        if volume.status != Status::Created || volume.options.is_on(SHARDING) {
+        // 'volume stop force' also stops one that has never run.
+        let is_first = volume.status == Status::Created || volume.start_epoch == 0;
+        if !is_first || volume.options.is_on(SHARDING) {
             return Ok(());
         }
         let (name, spec, path) = (&volume.name, brick.spec(), &brick.path);

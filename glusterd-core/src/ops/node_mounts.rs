@@ -56,6 +56,11 @@ impl LocalNode {
         Ok(join_all(asked).await.into_iter().flatten().collect())
     }
 
+    pub(super) fn running_time(&self, volume: &str) -> Result<Duration, Refusal> {
+        let since = self.supervisor.running_since(volume);
+        since.map(|it| it.elapsed()).ok_or_else(|| Refusal::staged("No brick of the volume runs"))
+    }
+
     /// Addresses of the machines whose rebalance processes are connected to a brick of the volume here.
     pub(super) async fn find_rebalancing(&self, volume: &str) -> Result<BTreeSet<String>, Refusal> {
         let view = self.store.view();

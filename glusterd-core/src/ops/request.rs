@@ -215,6 +215,8 @@ requests! {{
     FragmentVersions: GetFragmentVersions { path: String, gfids: Option<Vec<Uuid>>, } -> FragmentVersions;
     /// Which machines have mounts at the volume's bricks here?
     FindMounts: FindMounts { volume: String, } -> MountsByBrick;
+    /// For how long has the daemon here known a brick of the volume to run? Refused if none does.
+    GetRunningTime: GetRunningTime { volume: String, } -> std::time::Duration;
     /// Which machines have their volfile of the volume from the daemon here?
     FindServed: FindServed { volume: String, } -> BTreeSet<String>;
     /// Which other volumes have bricks in one process with those of this one?

@@ -75,6 +75,7 @@ impl LocalNode {
             NodeRequest::RestoreRoot(r) => done(self.restore_root(r.volume_id, &r.path)).await,
             NodeRequest::SetRootAttributes(r) => response(r, self.set_root_attributes(r).await),
             NodeRequest::ExpectBricks(r) => done(async { self.expect_bricks(&r.paths) }).await,
+            NodeRequest::GetRunningTime(r) => response(r, self.running_time(&r.volume)),
             NodeRequest::FindMounts(r) => response(r, self.find_mounts(&r.volume).await),
             NodeRequest::FindNeighbours(r) => {
                 response(r, Ok(self.supervisor.neighbours(&r.volume)))

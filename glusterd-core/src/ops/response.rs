@@ -44,6 +44,7 @@ pub enum NodeResponse {
     Volumes(Vec<VolumeBricks>),
     Entries(EntryPage),
     Root(BrickRoot),
+    Time(std::time::Duration),
     /// The node says no, in stock's words.
     Refused {
         text: String,
@@ -172,7 +173,8 @@ bodies!(
     Machines(BTreeSet<String>),
     Volumes(Vec<VolumeBricks>),
     Entries(EntryPage),
-    Root(BrickRoot)
+    Root(BrickRoot),
+    Time(std::time::Duration)
 );
 
 impl ResponseBody for () {

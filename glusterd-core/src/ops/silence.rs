@@ -37,6 +37,7 @@ pub(super) fn bounded(request: &NodeRequest, until: Instant) -> Instant {
         | NodeRequest::FindMember(_)
         | NodeRequest::ContactPort(_)
         | NodeRequest::FindMounts(_)
+        | NodeRequest::GetRunningTime(_)
         | NodeRequest::FindServed(_)
         | NodeRequest::FindNeighbours(_)
         | NodeRequest::FindStranded(_)

@@ -28,6 +28,7 @@ fn record(volume: &Volume, what: &str, epoch: u64, pid: i32) -> BrickRecord {
         epoch,
         state,
         retry: None,
+        since: tokio::time::Instant::now(),
         is_retired: false,
     }
 }

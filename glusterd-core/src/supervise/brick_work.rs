@@ -93,6 +93,7 @@ impl Supervisor {
             pid_file: self.host.dirs().brick_pid_file(volume, brick),
             epoch: volume.epoch_of(brick),
             state,
+            since: tokio::time::Instant::now(),
             retry: None,
             is_retired: false,
         };

@@ -77,6 +77,8 @@ pub struct BrickRecord {
     /// The last start of the volume that was acted on.
     pub epoch: u64,
     pub state: State,
+    /// When it was started or adopted, or that has failed.
+    pub since: Instant,
     /// Of one that has not come up under this start, or whose process is to be adopted.
     pub retry: Option<BrickRetry>,
     /// `reset-brick` has stopped it since that start: an administrator gives up what only this brick has.

@@ -237,6 +237,13 @@ impl Supervisor {
         bricks.get(&BrickKey::new(volume, path))?.state.running().cloned()
     }
 
+    /// Of the volume's brick that is known to run for the longest time.
+    pub fn running_since(&self, volume: &str) -> Option<tokio::time::Instant> {
+        let bricks = self.bricks.lock();
+        let own = bricks.iter().filter(|(key, _)| key.volume.as_str() == volume);
+        own.filter_map(|(_, it)| it.state.running().map(|_| it.since)).min()
+    }
+
     /// The services that `volume status` lists for this volume, in its order.
     pub fn services(&self, volume: &Volume) -> Vec<(&'static ServiceKind, Option<Running>)> {
         let listed = daemons_of(volume).filter(|kind| !kind.title.is_empty());

@@ -132,6 +132,8 @@ fn bricks_with_shards_start_with_sharding_alone() {
     on_each("mv .shard ../aside && ln -s .shard .shard");
     refused(&field, "volume start v", "It is not known whether");
     on_each("rm .shard && mv ../aside .shard");
+    field.must(1, "volume stop v force");
+    refused(&field, "volume start v", "First: gluster volume set v features.shard on");
     field.must(1, "volume set v features.shard on");
     field.must(1, "volume start v");
     assert_eq!(field.client.sh(&format!("{mount} && cat /mnt/m/large | wc -c")).out, "10485760\n");

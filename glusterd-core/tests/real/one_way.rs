@@ -227,6 +227,22 @@ fn no_brick_is_replaced_that_a_mount_would_go_on_writing_to() {
 }
 
 #[test]
+fn a_stop_of_the_volume_does_not_hide_a_mount_that_would_miss_new_bricks() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node{1,2}:/srv/b/v force");
+    field.must(1, "volume start v");
+    assert_eq!(field.client.sh("mount -t glusterfs node3:/v /mnt/m && touch /mnt/m/a").exit, 0);
+    assert_eq!(field.node(3).sh("kill -STOP $(cat /run/glusterd.pid)").exit, 0);
+    field.until("it is away", SETTLE, |field| field.connected(1) == 1);
+    field.must(1, "volume stop v");
+    let add = "volume add-brick v node1:/srv/b/new force";
+    let refused = field.gluster(1, add);
+    assert!(refused.exit != 0 && refused.err.contains("start v first"), "{refused:?}");
+    let refused = field.node(1).sh(&format!("gluster volume start v && gluster {add}"));
+    assert!(refused.exit != 0 && refused.err.contains("seem to have no connection"), "{refused:?}");
+}
+
+#[test]
 fn a_mount_with_a_second_process_holds_up_no_rebalance() {
     let node = Sandbox::started(Kind::Ours);
     node.must("volume create v node1:/srv/b/one force");

@@ -164,10 +164,7 @@ pub fn refuse_while_replicating(volume: &Volume) -> Result<(), Refusal> {
 /// For a forced removal of the bricks at `positions`. With a meta volume a set's workers take a lock by the number that the set had
 /// when their monitor started. Only some monitors start anew, so two sets could wait for one lock, and one would not be replicated.
 pub fn refuse_renumbered_locks(volume: &Volume, positions: &[usize]) -> Result<(), Refusal> {
-    let has_locks = |session: &ReplicationSession| {
-        let setting = session.setting("use-meta-volume").and_then(boolean);
-        session.state.is_active() && setting == Some(true)
-    };
+    let has_locks = |it: &ReplicationSession| it.state.is_active() && it.uses_meta_volume();
     let leaf = volume.layout.leaf();
     let leaves = |set: usize| (set * leaf..(set + 1) * leaf).all(|at| positions.contains(&at));
     let moves_up = (1..volume.bricks.len() / leaf).any(|set| leaves(set - 1) && !leaves(set));

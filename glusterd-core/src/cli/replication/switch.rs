@@ -1,6 +1,7 @@
 //! `start`, `stop`, `pause` and `resume` of a session.
 
 use super::{NamedSession, changed, known, put_workdir};
+use crate::cli::absent_daemons::first_without_daemon;
 use crate::model::{NodeId, Refusal, ReplicationSession, ReplicationState, Volume, VolumeId};
 use crate::ops::{Access, Commit, FindRemoteVolume, Operation, PlanContext, ProbeSync};
 use crate::rpc::Dict;
@@ -59,6 +60,23 @@ impl SwitchSession {
             )));
         }
         Ok(())
+    }
+
+    /// A worker whose daemon has missed the stop keeps its lock in the meta volume. If its brick was replaced or restored since, it
+    /// replicates nothing, and the new workers of that set wait for it.
+    async fn refuse_held_locks(
+        &self,
+        cx: &PlanContext<'_>,
+        session: &ReplicationSession,
+    ) -> Result<(), Refusal> {
+        if self.force || session.state != ReplicationState::Stopped || !session.uses_meta_volume() {
+            return Ok(());
+        }
+        let Some(host) = first_without_daemon(cx).await else { return Ok(()) };
+        Err(Refusal::staged(format!(
+            "{host} is up and its glusterd is away, so former workers may still run there and hold locks in the meta volume: their \
+             sets might not be replicated. Bring glusterd back there, or end those workers and use 'force'."
+        )))
     }
 
     /// Stock's refusals count the bricks of the node that refuses.
@@ -149,6 +167,7 @@ impl Operation for SwitchSession {
         let is_start = self.action == SessionAction::Start;
         if is_start {
             self.check_start(volume, session.state)?;
+            self.refuse_held_locks(cx, session).await?;
         }
         self.check_pause(cx.view, volume, session.state)?;
         let Some(state) = self.after(session.state) else {

@@ -127,6 +127,7 @@ fn respond(node: NodeId, request: &NodeRequest) -> NodeResponse {
             })
         }
         NodeRequest::OptionFacts(_) => NodeResponse::OptionFacts(NodeFacts::default()),
+        NodeRequest::Contact(asked) => text(&asked.host),
         NodeRequest::Workers(_) if node == ME => NodeResponse::Workers(vec![]),
         NodeRequest::Workers(_) => NodeResponse::Silent("away".into()),
         _ => NodeResponse::Done,
@@ -156,6 +157,24 @@ fn answers_are_the_recorded_ones() {
     assert_eq!(needed, options, "they stay on");
     assert_eq!(site.play(recorded!("8-mountbroker")), 1);
     assert_eq!(site.volume().sessions[0].secondary.to_string(), "geo@node3::sv");
+}
+
+#[test]
+fn no_session_starts_beside_workers_that_may_hold_its_locks() {
+    let check = |meta_volume: &str, force: &str, is_refused: bool| {
+        let mut site = Site::new();
+        let mut session =
+            ReplicationSession { state: ReplicationState::Stopped, ..sample::session("node3::sv") };
+        session.set("use-meta-volume", Some(meta_volume));
+        let volume = Volume { sessions: vec![session], ..site.volume().clone() };
+        Arc::make_mut(&mut site.view.volumes).insert(volume.name.clone(), volume.into());
+        site.view.alive.remove(&OTHER);
+        let (ret, text) = site.ask(&[("type", "1"), ("force", force)]);
+        assert_eq!((ret != 0, text.contains("hold locks")), (is_refused, is_refused), "{text}");
+    };
+    check("true", "0", true);
+    check("true", "1", false);
+    check("false", "0", false);
 }
 
 #[test]

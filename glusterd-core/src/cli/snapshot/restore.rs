@@ -5,6 +5,7 @@
 
 use super::find;
 use super::taking::{BrickRefusals, NewBricks, Writers, plan, take};
+use crate::cli::absent_daemons::refuse_unstopped_sets;
 use crate::cli::common::{PRE_VALIDATION, all_done, holders};
 use crate::cli::exports::write_export;
 use crate::cli::replication::keep_hearing;
@@ -109,6 +110,7 @@ impl Operation for RestoreSnapshot {
             );
             return Err(refused(text, errno::VOLUME_RUNNING));
         }
+        refuse_unstopped_sets(cx, volume).await?;
         check_bricks(cx, &snapshot.volume).await?;
         reply.set_str("snapuuid", snapshot.id.to_string());
         reply.set_str("volname", name.as_str());

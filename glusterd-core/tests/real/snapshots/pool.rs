@@ -3,6 +3,7 @@
 use super::{copies, make_bricks};
 use crate::field::{Backend, CLIENT, Field, Plan, SETTLE, address};
 use crate::network::must;
+use crate::operators::finds;
 
 const NODES: [usize; 3] = [1, 2, 3];
 
@@ -128,6 +129,51 @@ fn what_a_node_missed_is_done_when_it_returns() {
     assert_eq!([1, 2, 3].map(|node| field.node(node).sh(bricks).out), ["2\n"; 3]);
     field.mount("v");
     assert_eq!(field.client.sh("cat /mnt/m/file").out, "one\n");
+}
+
+/// With stock's daemon the clone and the restored volume let everybody in.
+#[test]
+fn a_snapshot_does_not_open_what_was_closed_after_it() {
+    let field = field();
+    super::must(&field.client, "umount /mnt/m");
+    field.must(1, "snapshot create s v no-timestamp");
+    field.must(1, "snapshot activate s");
+    field.must(1, &format!("volume set v auth.reject {}", address(CLIENT)));
+    finds(field.node(1), &["snapshot-open"], 1);
+    field.must(1, "snapshot clone c s");
+    field.must(1, "volume stop v");
+    field.must(1, "snapshot restore s");
+    for volume in ["v", "c"] {
+        field.must(1, &format!("volume start {volume}"));
+        let read = format!("mount -t glusterfs node1:/{volume} /mnt/m && cat /mnt/m/probe");
+        assert_ne!(field.client.sh(&read).exit, 0, "{volume}");
+        assert_eq!(
+            super::must(
+                field.node(2),
+                &format!("{} && umount /mnt/m", read.replace("node1", "localhost"))
+            )
+            .out,
+            "x\n"
+        );
+    }
+}
+
+#[test]
+fn no_volume_is_restored_whose_brick_still_takes_writes() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    make_bricks(field.node(3));
+    field.must(1, "volume create v node3:/srv/b1/brick");
+    field.must(1, "volume start v");
+    super::must(&field.client, "mount -t glusterfs node3:/v /mnt/m");
+    field.must(1, "snapshot create s v no-timestamp");
+    super::must(field.node(3), "kill -STOP $(cat /run/glusterd.pid)");
+    field.until("it is away", SETTLE, |field| field.connected(1) == 1);
+    field.must(1, "volume stop v");
+    let refused = field.gluster(1, "snapshot restore s");
+    super::must(&field.client, "echo late > /mnt/m/late");
+    assert!(refused.exit != 0 && refused.err.contains("may still run"), "{refused:?}");
+    field.cut_off(3);
+    field.must(1, "snapshot restore s");
 }
 
 #[test]
