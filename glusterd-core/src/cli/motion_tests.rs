@@ -143,6 +143,13 @@ fn removals_that_may_not_start() {
          override this behavior)",
         STAGED,
     );
+    check(
+        &start,
+        &plain(|v| v.options.set("cluster.nufa", "on")),
+        "With cluster.nufa mounts would go on making files on the bricks that leave, and these would be lost. First: gluster \
+         volume reset v cluster.nufa",
+        STAGED,
+    );
     let removing = pool(Layout::DISTRIBUTE, 4, task(TaskKind::RemoveBrick, DefragStatus::Complete));
     check(
         &start,

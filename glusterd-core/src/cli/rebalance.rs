@@ -3,6 +3,7 @@
 //! Facts: glusterd-rebalance.c:433-1330; glusterd-op-sm.c:4665-4750 (fix-layout in replies);
 //! glusterd-utils.c `glusterd_volume_rebalance_use_rsp_dict` (order of nodes) (v10.3).
 
+use super::absent_daemons::refuse_late_first_set;
 use super::common::{self, CommandArgs, shown_host};
 use super::hosts::find_bricks;
 use super::missing_mounts::refuse_missing_mounts;
@@ -160,6 +161,7 @@ impl Operation for Defrag {
                 self.check_start(volume)?;
                 // The new process would take the place of that one in the middle of a file.
                 refuse_former_task(cx, volume).await?;
+                refuse_late_first_set(cx, volume).await?;
                 // Files that move to bricks which a client does not know are lost from its sight.
                 let _late_at_worst = cx.ask_here(AwaitClients).await;
                 if command != START_FORCE && kind == TaskKind::Rebalance {

@@ -2,6 +2,7 @@
 //!
 //! Facts: glusterd-brick-ops.c:640-830 (handler), 1590-2025 (staging), 2270-2590 (commit) (v10.3).
 
+use super::absent_daemons::refuse_late_first_set;
 use super::common::{
     self, CommandArgs, PRE_VALIDATION, PoolStatus, STAGING, blamed, handler_volume,
 };
@@ -94,7 +95,14 @@ impl RemoveBrick {
         if volume.is_moving() {
             return no("Rebalance is in progress. Please retry after completion".to_owned());
         }
-        Ok(())
+        // Stock's daemon takes the command. These translators choose a brick for a new file whatever the folder's layout says.
+        match ["cluster.nufa", "cluster.switch"].into_iter().find(|key| volume.options.is_on(key)) {
+            Some(key) => no(format!(
+                "With {key} mounts would go on making files on the bricks that leave, and these would be lost. First: gluster \
+                 volume reset {name} {key}"
+            )),
+            None => Ok(()),
+        }
     }
 
     fn check_commit(&self, view: &View, volume: &Volume, leaving: &Leaving) -> Result<(), Refusal> {
@@ -267,6 +275,7 @@ impl Operation for RemoveBrick {
                 refuse_former_task(cx, volume).await?;
                 refuse_unfit_clients(cx, volume, "remove-brick").await?;
                 self.check_bricks(cx, volume, &leaving).await?;
+                refuse_late_first_set(cx, volume).await?;
                 let after = self.start(cx, volume, &leaving);
                 refuse_missing_mounts(cx, &after, "").await?;
                 after

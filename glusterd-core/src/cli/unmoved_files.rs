@@ -86,7 +86,8 @@ async fn present_on(
 fn refusal(volume: &Volume, brick: &Brick, file: &BrickEntry) -> Refusal {
     Refusal::staged(format!(
         "Files have not been moved off the brick {}, as \"/{}\". Start all bricks (gluster volume start {} force), give this command with \
-         'stop' and then with 'start', and repeat it when they have moved; 'force' in the place of 'commit' gives them up.",
+         'stop' and then with 'start', and repeat it when they have moved; 'force' in the place of 'commit' gives them up. Files do not move \
+         out of folders that the volume's first brick lacks: 'stat' on such a folder through a new mount makes it there.",
         brick.spec(),
         file.shown_path(),
         volume.name

@@ -132,6 +132,11 @@ impl Host for FakeHost {
         None
     }
 
+    async fn read_part(&self, path: &str, offset: u64, most: u64) -> io::Result<(u64, Vec<u8>)> {
+        let all = self.read(path, u64::MAX).await?;
+        Ok((all.len() as u64, all.into_iter().skip(offset as usize).take(most as usize).collect()))
+    }
+
     async fn read(&self, path: &str, bytes_max: u64) -> io::Result<Vec<u8>> {
         let state = self.state.lock();
         let bytes = state.files.get(path).ok_or_else(absent)?;

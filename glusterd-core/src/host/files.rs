@@ -1,7 +1,7 @@
 //! Whole files, read and written by blocking calls.
 
 use std::fs::{DirBuilder, File, Metadata, OpenOptions, Permissions};
-use std::io::{self, Read, Write};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use std::time::UNIX_EPOCH;
@@ -132,6 +132,14 @@ pub(super) fn read(path: &str, bytes_max: u64) -> io::Result<Vec<u8>> {
         true => Err(io::Error::new(io::ErrorKind::FileTooLarge, path)),
         false => Ok(bytes),
     }
+}
+
+pub(super) fn read_part(path: &str, offset: u64, bytes_max: u64) -> io::Result<(u64, Vec<u8>)> {
+    let mut file = OpenOptions::new().read(true).custom_flags(nix::libc::O_NONBLOCK).open(path)?;
+    let (length, mut bytes) = (file.metadata()?.len(), Vec::new());
+    file.seek(SeekFrom::Start(offset))?;
+    file.take(bytes_max).read_to_end(&mut bytes)?;
+    Ok((length, bytes))
 }
 
 /// Whatever the power does, the file has the old text or the new one.

@@ -143,6 +143,14 @@ pub trait Host: BrickFiles + fmt::Debug + Send + Sync + 'static {
     /// A whole file of at most `bytes_max` bytes; a longer one is an error.
     async fn read(&self, path: &str, bytes_max: u64) -> io::Result<Vec<u8>>;
 
+    /// The length of a file in bytes, and up to `bytes_max` of them from `offset` on.
+    async fn read_part(
+        &self,
+        path: &str,
+        offset: u64,
+        bytes_max: u64,
+    ) -> io::Result<(u64, Vec<u8>)>;
+
     /// The mode and all of a regular file of at most `bytes_max` bytes; `InvalidInput` if it is no such.
     async fn read_file(&self, path: &str, bytes_max: u64) -> io::Result<(u32, Vec<u8>)>;
 

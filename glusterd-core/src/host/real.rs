@@ -127,6 +127,16 @@ impl Host for RealHost {
         blocking(move || files::read(&path, bytes_max)).await
     }
 
+    async fn read_part(
+        &self,
+        path: &str,
+        offset: u64,
+        bytes_max: u64,
+    ) -> io::Result<(u64, Vec<u8>)> {
+        let path = path.to_owned();
+        blocking(move || files::read_part(&path, offset, bytes_max)).await
+    }
+
     async fn write(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
         let (path, bytes) = (path.to_owned(), bytes.to_owned());
         blocking(move || files::replace(&path, &bytes)).await

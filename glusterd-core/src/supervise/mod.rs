@@ -25,6 +25,7 @@ mod folder_history;
 mod index_heal;
 mod launch;
 mod lost_disk;
+mod missed_folders;
 mod mounts;
 mod newer_volumes;
 mod notices;

@@ -78,6 +78,9 @@ pub fn command(cx: LaunchContext<'_>, volume: &Volume, task: &Task) -> Command {
     let LaunchContext { dirs, view, .. } = cx;
     let name = &volume.name;
     let memory = volume.options.flag("config.memory-accounting") == Some(true);
+    // `missed_folders.rs` needs lines of that level.
+    let level = volume.options.value("diagnostics.client-log-level").map(str::to_ascii_uppercase);
+    let is_quiet = level.is_some_and(|it| !["INFO", "DEBUG", "TRACE"].contains(&&*it));
     cx.program(GLUSTERFS, &format!("valgrind-{name}-rebalance.log"))
         .args(["-s", cx.server(), "--volfile-id", &format!("rebalance/{name}")])
         .args(server_port())
@@ -88,9 +91,10 @@ pub fn command(cx: LaunchContext<'_>, volume: &Volume, task: &Task) -> Command {
         .xlator_options([format!("*dht.node-uuid={}", view.me)])
         .xlator_options([format!("*dht.commit-hash={}", task.commit_hash)])
         .xlator_options(volume.suspends_lookup_optimize().then_some("*dht.lookup-optimize=off"))
+        .xlator_options(is_quiet.then(|| format!("{name}.log-level=INFO")))
         .args(["--socket-file", &dirs.rebalance_socket(name, view.me)])
         .args(["--pid-file", &dirs.rebalance_pid_file(name, view.me)])
-        .args(["-l", &format!("{}/{name}-rebalance.log", dirs.log)])
+        .args(["-l", &dirs.rebalance_log(name)])
         .args(memory.then_some("--mem-accounting"))
         .args(cx.localtime())
 }

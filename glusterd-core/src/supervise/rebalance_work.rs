@@ -44,6 +44,7 @@ impl Supervisor {
                 (RebalanceMove::Start | RebalanceMove::AskToStop, None) => Ok(()),
                 (RebalanceMove::Forget, _) => {
                     self.rebalances.lock().remove(name);
+                    self.rebalance_logs.lock().remove(name);
                     self.counters.lock().await.remove(name);
                     Ok(())
                 }
@@ -122,6 +123,7 @@ impl Supervisor {
         self.make_folder(&format!("{}/rebalance", dirs.volume(name))).await?;
         self.unlink(&dirs.rebalance_pid_file(name, view.me)).await;
         self.counted(view.me, name, task.id, TaskCounters::next_process).await;
+        self.note_rebalance_log(volume).await;
         let cx = LaunchContext { settings: &self.settings, dirs, view };
         let command = rebalance::command(cx, volume, task);
         let _place = self.launching.acquire().await.expect("never closed");
@@ -167,6 +169,13 @@ impl Supervisor {
             // It does not listen: it is about to end, or hangs.
             false if self.host.exited(&running.reference(), Some(STOP_BOUND)).await => Ok(()),
             false => self.end_process(&running.reference()).await,
+        }
+    }
+
+    /// Asks the process, if one runs, to end after the files that it moves. Its task may go on with another one.
+    pub async fn interrupt_rebalance(&self, view: &View, name: &VolumeName) {
+        if let Some(running) = self.running_rebalance(view, name).await {
+            self.call_to_stop(&running, name).await;
         }
     }
 

@@ -24,6 +24,10 @@ const RETRY: Duration = Duration::from_secs(1);
 const OWN_CHANGE: Duration = Duration::from_secs(5);
 /// A process that finds bricks down fails at once. When all nodes start together they are down for so long at most.
 const OTHERS_START: Duration = Duration::from_secs(300);
+/// A process has reached its bricks by then, or goes on without them.
+const CONNECT_TIME: Duration = Duration::from_secs(15);
+/// How often a task is repeated whose process may have passed over folders.
+const REPEATS_MAX: u8 = 3;
 /// Records in one change, well below the limits of every coordinator.
 const EDITS_MAX: usize = 20;
 
@@ -47,12 +51,27 @@ struct LastReport {
     adopted: bool,
     /// It has failed before it saw a file, while other nodes may still be starting.
     was_early: bool,
+    /// When its log is looked at for `missed_folders`, unless it is through before.
+    judge_at: Option<Instant>,
+    /// It may pass over folders.
+    missed_folders: bool,
+    /// How often the task was repeated for that.
+    repeats: u8,
 }
 
 impl LastReport {
     /// Whether the end of the process says nothing of how the task ends.
     fn is_inconclusive(&self) -> bool {
-        self.adopted || self.was_early
+        self.adopted || self.was_early || self.missed_folders && self.repeats < REPEATS_MAX
+    }
+
+    async fn judge_folders(&mut self, supervisor: &Supervisor, volume: &Volume) {
+        self.judge_at = None;
+        if !self.missed_folders && supervisor.may_have_missed_folders(volume).await {
+            self.missed_folders = true;
+            let (volume, repeats) = (&volume.name, self.repeats);
+            tracing::warn!(%volume, repeats, "the rebalance process has reached the first set late, and may pass over folders");
+        }
     }
 
     fn is_gone(&self) -> bool {
@@ -107,6 +126,9 @@ impl TaskTracker {
                 gone_since: None,
                 adopted: observed.adopted,
                 was_early: false,
+                judge_at: Some(Instant::now() + CONNECT_TIME),
+                missed_folders: false,
+                repeats: 0,
             };
             let last = self.reports.entry(name).or_insert(fresh);
             if last.task != observed.task {
@@ -138,8 +160,20 @@ impl TaskTracker {
         if last.was_early {
             return tracing::info!(volume = %name, "the rebalance process does not reach all bricks yet");
         }
-        let me = self.store.view().me;
-        last.counts = self.supervisor.count(me, name, last.task, Some(now.counts)).await;
+        let view = self.store.view();
+        last.counts = self.supervisor.count(view.me, name, last.task, Some(now.counts)).await;
+        let volume = view.volumes.get(name).filter(|it| it.is_moving());
+        if let Some(volume) = volume.filter(|_| now.status == DefragStatus::Complete.code()) {
+            last.judge_folders(&self.supervisor, volume).await;
+        }
+        // An earlier daemon may have interrupted it.
+        let was_interrupted = last.adopted && now.status == DefragStatus::Stopped.code();
+        let is_repeated = was_interrupted || last.missed_folders && last.repeats < REPEATS_MAX;
+        if is_repeated && volume.is_some() {
+            return;
+        }
+        // The removal of bricks is not committed then.
+        last.counts.failures += u64::from(last.missed_folders && last.repeats >= REPEATS_MAX);
         last.status = DefragStatus::from_code(now.status).unwrap_or(last.status);
         tracing::info!(volume = %name, status = ?last.status, "the rebalance process reports");
     }
@@ -161,11 +195,32 @@ impl TaskTracker {
                 && !view.progress.contains_key(&(last.task, view.me));
             if due && last.is_inconclusive() && last.is_gone() && !last.status.is_final() {
                 tracing::info!(volume = %name, "the rebalance process has not finished; once more");
+                last.repeats += u8::from(std::mem::take(&mut last.missed_folders));
+                last.judge_at = Some(Instant::now() + CONNECT_TIME);
                 // The next one may end before it is seen to run.
                 (last.was_early, last.adopted, last.gone_since) = (false, false, None);
                 if let Err(error) = self.supervisor.resume_rebalance(view, name).await {
                     tracing::error!(volume = %name, error, "rebalance process");
                 }
+            }
+        }
+    }
+
+    /// Ends processes that may pass over folders early, since they can take days. [`TaskTracker::resume`] starts others.
+    async fn interrupt(&mut self, view: &View) {
+        for (name, last) in &mut self.reports {
+            let has_task =
+                |it: &&Arc<Volume>| it.task.as_ref().is_some_and(|it| it.id == last.task);
+            let volume = view.volumes.get(name).filter(has_task);
+            last.missed_folders &= volume.is_some_and(|it| it.is_moving());
+            let is_due = last.judge_at.take_if(|at| *at <= Instant::now()).is_some();
+            let Some(volume) = volume.filter(|_| is_due) else { continue };
+            if volume.is_moving() {
+                last.judge_folders(&self.supervisor, volume).await;
+            }
+            // A process does not heed a stop that comes before it has reached its bricks.
+            if !volume.is_moving() || last.missed_folders && last.repeats < REPEATS_MAX {
+                self.supervisor.interrupt_rebalance(view, name).await;
             }
         }
     }
@@ -184,10 +239,12 @@ impl TaskTracker {
         if versioned.view.freshness == Freshness::Stale {
             return None;
         }
+        let begun = Instant::now();
         self.resume(&versioned.view).await;
+        self.interrupt(&versioned.view).await;
         self.recall(versioned.view.me).await;
         let edits: Vec<Edit> = due(&versioned.view, |volume| self.seen(volume));
-        let Some(some) = edits.chunks(EDITS_MAX).next() else { return self.next_look() };
+        let Some(some) = edits.chunks(EDITS_MAX).next() else { return self.next_look(begun) };
         match self.store.commit(&versioned, some).await {
             Ok(revision) => {
                 let _shown_or_late = self.store.wait_for(revision, OWN_CHANGE).await;
@@ -201,9 +258,9 @@ impl TaskTracker {
         }
     }
 
-    /// When the next process that ended without last words is given up.
-    fn next_look(&self) -> Option<Instant> {
-        let due = |last: &LastReport| Some(last.gone_since? + LAST_WORDS);
-        self.reports.values().filter_map(due).filter(|at| *at > Instant::now()).min()
+    /// When the next process that ended without last words is given up, or the log of the next one is looked at.
+    fn next_look(&self, after: Instant) -> Option<Instant> {
+        let due = |last: &LastReport| [last.gone_since.map(|at| at + LAST_WORDS), last.judge_at];
+        self.reports.values().flat_map(due).flatten().filter(|at| *at > after).min()
     }
 }

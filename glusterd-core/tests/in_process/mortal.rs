@@ -219,6 +219,7 @@ through! {
     unmark_brick(&self, path: &str, volume_id: Uuid) -> Result<(), String>;
     check_brick_start(&self, ask: &StartBrick) -> Result<BrickReady, String>;
     check_volume_id(&self, path: &str, volume: &[u8; 16]) -> VolumeIdCheck;
+    read_part(&self, path: &str, offset: u64, most: u64) -> io::Result<(u64, Vec<u8>)>;
     real_path(&self, path: &str) -> io::Result<String>;
     link_of_root(&self, path: &str) -> io::Result<String>;
     is_directory(&self, path: &str) -> bool;

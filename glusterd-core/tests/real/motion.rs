@@ -275,6 +275,114 @@ fn a_copy_that_the_others_cannot_stand_in_for_stays() {
     field.must(1, remove);
 }
 
+/// Twenty folders with a file each are on node2 alone. Its brick answers the first rebalance processes, as many as `times`, five seconds late.
+fn with_late_old_brick(times: usize, options: &str) -> Field {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node2:/srv/b/v force");
+    field.must(1, &format!("volume set v diagnostics.client-log-level ERROR {options}"));
+    field.must(1, "volume start v");
+    field.mount("v");
+    let fill = "for n in $(seq 20); do mkdir -p /mnt/m/d$n/e && echo $n > /mnt/m/d$n/e/f || exit; done; umount /mnt/m";
+    assert_eq!(field.client.sh(fill).exit, 0);
+    field.must(1, "volume add-brick v node1:/srv/b/v force");
+    let pause = format!(
+        "echo >> /run/launches; if [ $(wc -l < /run/launches) -le {times} ]; then brick=$(cat /run/gluster/vols/v/node*.pid); \
+         kill -STOP $brick; (sleep 5; kill -CONT $brick) > /dev/null 2>&1 & fi"
+    );
+    field.node(2).intercept("/usr/sbin/glusterfsd", "rebalance/v", &pause);
+    field
+}
+
+fn await_removal(field: &Field) {
+    field.until("it is through", 2 * SETTLE, |field| {
+        field.gluster(1, "volume remove-brick v node2:/srv/b/v status").out.contains("completed")
+    });
+}
+
+/// Stock's daemon says `completed`, and takes the commit.
+#[test]
+fn all_folders_are_moved_though_the_old_brick_answers_after_the_new_one() {
+    let field = with_late_old_brick(1, "");
+    field.must(1, "volume remove-brick v node2:/srv/b/v start");
+    await_removal(&field);
+    assert_eq!(field.node(1).sh("cat /srv/b/v/d*/e/f | wc -l").out, "20\n");
+    field.must(1, "volume remove-brick v node2:/srv/b/v commit");
+}
+
+#[test]
+fn a_failure_is_counted_if_all_processes_may_have_passed_over_folders() {
+    let field = with_late_old_brick(9, "");
+    field.must(1, "volume remove-brick v node2:/srv/b/v start");
+    await_removal(&field);
+    assert_eq!(field.node(2).sh("wc -l < /run/launches").out, "4\n");
+    let refused = field.gluster(1, "volume remove-brick v node2:/srv/b/v commit");
+    assert!(refused.err.contains("might have been skipped"), "{refused:?}");
+}
+
+/// Each file takes half a second to move.
+#[test]
+fn a_process_that_passes_over_folders_does_not_run_to_its_end() {
+    let slow = "delay-gen posix delay-gen.enable unlink delay-gen.delay-percentage 100 delay-gen.delay-duration 500000";
+    let field = with_late_old_brick(1, slow);
+    let fill = "mount -t glusterfs node1:/v /mnt/m && for n in $(seq 150); do echo $n > /mnt/m/f$n || exit; done; umount /mnt/m";
+    assert_eq!(field.client.sh(fill).exit, 0);
+    field.must(1, "volume remove-brick v node2:/srv/b/v start");
+    let second = field.node(2);
+    second
+        .until("another one is launched", SETTLE, |it| it.sh("wc -l < /run/launches").out == "2\n");
+    assert_ne!(second.sh("find /srv/b/v -maxdepth 1 -name 'f*' ! -perm 1000").out, "");
+    field.must(1, "volume set v delay-gen.delay-duration 1");
+    await_removal(&field);
+    assert_eq!(field.node(1).sh("cat /srv/b/v/f* /srv/b/v/d*/e/f | wc -l").out, "170\n");
+    field.must(1, "volume remove-brick v node2:/srv/b/v commit");
+}
+
+#[test]
+fn no_files_are_moved_while_a_machine_of_the_first_set_is_silent() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 2 node{2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let fill = "for n in $(seq 20); do mkdir -p /mnt/m/d$n/e || exit; done; umount /mnt/m";
+    assert_eq!(field.client.sh(fill).exit, 0);
+    field.must(1, "volume add-brick v node{1,2}:/srv/b/new force");
+    let fix_layout = || {
+        let started = field.gluster(1, "volume rebalance v fix-layout start");
+        field.until("it is through", SETTLE, |field| {
+            !field.gluster(1, "volume rebalance v status").out.contains("in progress")
+        });
+        (started.err, field.node(1).sh("ls -d /srv/b/new/d*/e | wc -l").out)
+    };
+    field.cut_off(3);
+    field.until("it is away", SETTLE, |field| field.connected(1) == 1);
+    let (refusal, folders) = fix_layout();
+    assert!(refusal.contains("node3:/srv/b/v does not answer"), "{refusal} {folders}");
+    field.heal();
+    field.until("it is back", SETTLE, |field| field.connected(1) == 2);
+    assert_eq!(fix_layout().1, "20\n");
+}
+
+#[test]
+fn a_stopped_volume_keeps_the_copies_that_it_needs_at_its_start() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume set v cluster.quorum-type auto");
+    field.must(1, "volume start v");
+    field.mount("v");
+    field.must(1, "volume stop v");
+    assert_eq!(field.node(1).sh("mv /srv/b/v /srv/b/lost").exit, 0);
+    for (bricks, why) in [("1 node{2,3}", "is the only copy"), ("2 node3", "would have no quorum")]
+    {
+        let refused =
+            field.gluster(1, &format!("volume remove-brick v replica {bricks}:/srv/b/v force"));
+        assert!(refused.exit != 0 && refused.err.contains(why), "{refused:?}");
+    }
+    field.must(1, "volume remove-brick v replica 2 node1:/srv/b/v force");
+    field.must(1, "volume start v");
+    field
+        .until("the mount reads", SETTLE, |field| field.client.sh("cat /mnt/m/probe").out == "x\n");
+}
+
 /// Stock's daemon replaces the brick, and healing then deletes the files of which too few fragments are left.
 #[test]
 fn a_brick_with_fragments_that_are_needed_stays() {
