@@ -2,8 +2,8 @@
 //!
 //! Nothing tells a machine that is cut off from one that is off. Stock's daemon never looks.
 
-use crate::model::{Brick, Refusal, Status, Volume};
-use crate::ops::{ContactHost, PlanContext};
+use crate::model::{Brick, Refusal, Status, Volume, daemon_port};
+use crate::ops::{ContactHost, ContactPort, PlanContext};
 use std::collections::BTreeSet;
 
 /// The first name of each member that is away.
@@ -26,17 +26,32 @@ async fn that_answer(cx: &PlanContext<'_>, hosts: BTreeSet<&String>) -> Vec<Stri
 /// For a change of bricks. Mounts outlive a stop of their volume, and no brick lists them then.
 ///
 /// # Errors
-/// The volume is stopped, and a member is away whose machine answers.
-pub async fn refuse_unseen_mounts(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
-    if volume.status != Status::Stopped {
-        return Ok(());
-    }
-    let Some(host) = first_without_daemon(cx).await else { return Ok(()) };
+/// The volume is stopped, and a member is away whose machine answers. With `force` only if it takes connections at the daemon's port: mounts
+/// stay with a daemon that is frozen, and go on to another one from a daemon that has ended.
+pub async fn refuse_unseen_mounts(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    force: bool,
+) -> Result<(), Refusal> {
+    let found = match (volume.status, force) {
+        (Status::Stopped, false) => first_without_daemon(cx).await,
+        (Status::Stopped, true) => first_that_accepts(cx).await,
+        _ => None,
+    };
+    let Some(host) = found else { return Ok(()) };
     Err(Refusal::staged(format!(
         "{host} is up and its glusterd is away. Mounts of {0} that get their volfiles there would not hear of this change, and miss \
-         files. Bring glusterd back there, or start {0} first, so that its bricks tell whether there are any.",
+         files. Bring glusterd back there, switch that machine off, or start {0} first, so that its bricks tell whether there are any.",
         volume.name
     )))
+}
+
+async fn first_that_accepts(cx: &PlanContext<'_>) -> Option<String> {
+    let contact =
+        |host: &String| (cx.view.me, ContactPort { host: host.clone(), port: daemon_port() });
+    let answers = cx.ask_each(names_of_away(cx).map(contact).collect()).await;
+    let mut answers = names_of_away(cx).zip(answers);
+    answers.find(|(_, (_, it))| matches!(it, Ok(Some(_)))).map(|(host, _)| host.clone())
 }
 
 /// For a command that gives up the bricks of a stopped volume.

@@ -163,7 +163,7 @@ pub async fn refuse_mounts_without_server(
     volume: &Volume,
     force: bool,
 ) -> Result<(), Refusal> {
-    refuse_unseen_mounts(cx, volume).await?;
+    refuse_unseen_mounts(cx, volume, force).await?;
     let Some(first) = names_of_away(cx).next().filter(|_| volume.is_started()) else {
         return Ok(());
     };
@@ -192,7 +192,7 @@ pub async fn refuse_mounts_of_absent_member(
     cx: &PlanContext<'_>,
     volume: &Volume,
 ) -> Result<(), Refusal> {
-    refuse_unseen_mounts(cx, volume).await?;
+    refuse_unseen_mounts(cx, volume, false).await?;
     let Some(away) = names_of_away(cx).next().filter(|_| volume.is_started()) else {
         return Ok(());
     };
