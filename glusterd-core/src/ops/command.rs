@@ -142,7 +142,7 @@ impl<'a> PlanContext<'a> {
 #[derive(Debug, Default)]
 pub struct Commit {
     pub edits: Vec<Edit>,
-    /// What this node waits for before it asks any to converge.
+    /// What this node waits for before it asks any to converge. A refusal counts only if it has the `fatal` text.
     pub then: Vec<NodeRequest>,
     /// What nodes do first as they converge; a refusal counts as a failure.
     pub first: Vec<(NodeId, NodeRequest)>,

@@ -9,7 +9,7 @@ use crate::model::{Brick, Volume};
 use chrono::{NaiveDateTime, TimeDelta};
 use std::collections::BTreeMap;
 
-/// The process has reached its bricks within so much of its log, at about 2,000 bytes for each.
+/// So much of a process's log is read. If its work begins later than that, nothing is known.
 const LOG_BYTES_MAX: u64 = 8 << 20;
 /// A set counts as reached a moment after its line in the log, which may be in the next second.
 const NOTICE_TIME: TimeDelta = TimeDelta::milliseconds(20);
