@@ -5,20 +5,27 @@
 //! Facts: xlators/cluster/dht/src/dht-helper.c:862, dht-common.c:6827 (v10.3; the same in v11.1).
 
 use super::supervisor::Supervisor;
+use crate::host::Host;
 use crate::model::{Brick, Volume};
 use chrono::{NaiveDateTime, TimeDelta};
 use std::collections::BTreeMap;
+use std::io;
 
-/// So much of a process's log is read. If its work begins later than that, nothing is known.
-const LOG_BYTES_MAX: u64 = 8 << 20;
-/// A set counts as reached a moment after its line in the log, which may be in the next second.
-const NOTICE_TIME: TimeDelta = TimeDelta::milliseconds(20);
+/// The log is read backwards in parts. Of a process that has written more than all of them hold, nothing is known.
+const PART_BYTES: u64 = 2 << 20;
+const PARTS_MAX: usize = 32;
+/// On a busy machine a set counts as reached so much later than its line in the log, though before the work begins.
+const NOTICE_TIME: TimeDelta = TimeDelta::milliseconds(250);
+/// The clock that the process takes the seconds from is behind that of its log by a tick of the kernel.
+const TICK: TimeDelta = TimeDelta::milliseconds(10);
 /// If the work begins so long after a set was reached, the process has waited for a silent brick.
 const SILENCE_TIME: TimeDelta = TimeDelta::seconds(2);
+/// In the first line of each process.
+const STARTS: &str = "I [MSGID: 100030]";
 /// In the line with which the work begins, once all sets have answered or been given up.
 const BEGINS: &str = "gf_defrag_start_crawl using commit hash";
 
-/// Whether another set was reached before the first one. `log`: what one process has written. Where that does not tell, it was not.
+/// Whether another set may count as reached before the first one, by what a process has logged. Where that does not tell, none does.
 fn is_first_set_late(volume: &Volume, log: &str) -> bool {
     let Some(begun) = log.lines().find(|line| line.contains(BEGINS)).and_then(time_of) else {
         return false;
@@ -33,13 +40,12 @@ fn is_first_set_late(volume: &Volume, log: &str) -> bool {
     let sets = Vec::from_iter(volume.bricks.chunks(volume.layout.leaf()).map(times));
     let Some((first, others)) = sets.split_first() else { return false };
     let Some(reached) = first.iter().flatten().max() else { return false };
+    let latest_second = begun.min(*reached + NOTICE_TIME).and_utc().timestamp();
     let is_sooner = |other: &Vec<Option<NaiveDateTime>>| {
         let Some(at) = other.iter().flatten().max() else { return false };
         let has_waited =
             first.contains(&None) && !other.contains(&None) && begun - *at >= SILENCE_TIME;
-        has_waited
-            || at < reached
-                && at.and_utc().timestamp() < (*reached + NOTICE_TIME).and_utc().timestamp()
+        has_waited || (*at - TICK).and_utc().timestamp() < latest_second
     };
     others.iter().any(is_sooner)
 }
@@ -56,28 +62,41 @@ fn connection(line: &str) -> Option<(&str, NaiveDateTime)> {
 }
 
 impl Supervisor {
-    /// Before the volume's rebalance process is launched.
-    pub(super) async fn note_rebalance_log(&self, volume: &Volume) {
-        let found = self.host.read_part(&self.host.dirs().rebalance_log(&volume.name), 0, 0).await;
-        self.rebalance_logs
-            .lock()
-            .insert(volume.name.clone(), found.map_or(0, |(length, _)| length));
-    }
-
-    /// Of the last rebalance process that this daemon has launched for the volume.
+    /// Of the volume's last rebalance process on this node. Where its log does not tell, the daemon's log says so.
     pub async fn may_have_missed_folders(&self, volume: &Volume) -> bool {
-        let Some(offset) = self.rebalance_logs.lock().get(&volume.name).copied() else {
-            return false;
-        };
         let log = self.host.dirs().rebalance_log(&volume.name);
-        let found = self.host.read_part(&log, offset, LOG_BYTES_MAX).await;
-        found.is_ok_and(|(_, log)| is_first_set_late(volume, &String::from_utf8_lossy(&log)))
+        match from_last_start(&*self.host, &log).await {
+            Ok(lines) => is_first_set_late(volume, &lines),
+            Err(error) => {
+                tracing::warn!(log, %error, "it is not known whether the rebalance process sees all folders");
+                false
+            }
+        }
     }
+}
+
+/// The first lines of the last process in a log.
+async fn from_last_start(host: &dyn Host, log: &str) -> io::Result<String> {
+    let (mut end, _) = host.read_part(log, 0, 0).await?;
+    for _ in 0..PARTS_MAX {
+        let begin = end.saturating_sub(PART_BYTES);
+        // Parts overlap, so that the lines which follow a start are whole.
+        let (_, part) = host.read_part(log, begin, 2 * PART_BYTES).await?;
+        if let Some((_, lines)) = String::from_utf8_lossy(&part).rsplit_once(STARTS) {
+            return Ok(lines.to_owned());
+        }
+        if begin == 0 {
+            break;
+        }
+        end = begin;
+    }
+    Err(io::Error::other("its start is not in the log"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::fake::FakeHost;
     use crate::supervise::sample::volume;
     use std::collections::BTreeSet;
 
@@ -100,14 +119,36 @@ mod tests {
         assert_eq!(is_first_set_late(&volume, &String::from_iter(lines)), is_late, "{times}");
     }
 
+    #[tokio::test]
+    async fn the_last_start_is_found_in_a_long_log() {
+        let (host, work) = (FakeHost::new(1), "x".repeat(5 << 20));
+        let check = async |log: String, want: Option<&str>| {
+            host.write("/log", log.as_bytes()).await.unwrap();
+            let found = from_last_start(&host, "/log").await.ok();
+            assert_eq!(found.as_ref().map(|it| &it[..5]), want);
+        };
+        check(format!("{STARTS} old\n{work}{STARTS} new\n{work}"), Some(" new\n")).await;
+        check(work, None).await;
+    }
+
     #[test]
     fn whole_seconds_decide_which_set_is_listed() {
-        check("18.100 18.900 18.000 18.050 18.910", false);
+        check("18.100 18.900 18.020 18.050 18.910", false);
         check("18.100 19.001 18.990 18.995 19.010", true);
-        check("18.100 19.001 18.990 19.000 19.010", false);
+        check("18.100 19.021 18.990 19.020 19.030", false);
         check("18.100 18.999 18.500 18.600 19.010", true);
         check("20.100 - 18.500 - 20.110", true);
         check("- - - - -", false);
+    }
+
+    #[test]
+    fn a_set_may_count_for_another_second_than_its_line_says() {
+        // By the process's clock the second set was reached in second 18.
+        check("18.100 19.006 18.990 19.002 19.010", true);
+        // The thread of the first set may have waited for a processor, also if it has logged first.
+        check("18.100 18.900 18.500 18.600 19.050", true);
+        check("18.100 18.900 18.500 18.950 19.050", true);
+        check("18.100 18.200 18.500 18.600 19.050", false);
     }
 
     #[test]

@@ -79,8 +79,6 @@ pub struct Supervisor {
     pub(super) shd: Mutex<Option<ShdRecord>>,
     pub(super) healing: Mutex<WatchedVolumes>,
     pub(super) rebalances: Mutex<BTreeMap<VolumeName, RebalanceRecord>>,
-    /// How many bytes the log had when the volume's last rebalance process was launched.
-    pub(super) rebalance_logs: Mutex<BTreeMap<VolumeName, u64>>,
     pub(super) monitors: Mutex<BTreeMap<SessionKey, MonitorRecord>>,
     /// Held while they are written down.
     pub(super) counters: tokio::sync::Mutex<BTreeMap<VolumeName, TaskCounters>>,
@@ -133,7 +131,6 @@ impl Supervisor {
             shd: Mutex::default(),
             healing: Mutex::default(),
             rebalances: Mutex::default(),
-            rebalance_logs: Mutex::default(),
             monitors: Mutex::default(),
             counters: tokio::sync::Mutex::default(),
             strays_ended: AtomicBool::new(false),

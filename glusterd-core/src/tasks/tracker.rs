@@ -57,6 +57,14 @@ struct LastReport {
     missed_folders: bool,
     /// How often the task was repeated for that.
     repeats: u8,
+    /// When the next one of these processes is launched.
+    repeat_at: Option<Instant>,
+}
+
+/// A process that reaches its sets around the end of a second is repeated too. Launches in another third of the second each do not all meet that.
+fn time_of_repeat(repeats: u8) -> Instant {
+    let past_ms = u64::from(chrono::Utc::now().timestamp_subsec_millis() % 1000);
+    Instant::now() + Duration::from_millis((1000 + u64::from(repeats) * 333 - past_ms) % 1000)
 }
 
 impl LastReport {
@@ -129,6 +137,7 @@ impl TaskTracker {
                 judge_at: Some(Instant::now() + CONNECT_TIME),
                 missed_folders: false,
                 repeats: 0,
+                repeat_at: None,
             };
             let last = self.reports.entry(name).or_insert(fresh);
             if last.task != observed.task {
@@ -194,6 +203,13 @@ impl TaskTracker {
             let due = task.is_some_and(|task| task.id == last.task && task.is_running())
                 && !view.progress.contains_key(&(last.task, view.me));
             if due && last.is_inconclusive() && last.is_gone() && !last.status.is_final() {
+                if last.missed_folders
+                    && *last.repeat_at.get_or_insert_with(|| time_of_repeat(last.repeats))
+                        > Instant::now()
+                {
+                    continue;
+                }
+                last.repeat_at = None;
                 tracing::info!(volume = %name, "the rebalance process has not finished; once more");
                 last.repeats += u8::from(std::mem::take(&mut last.missed_folders));
                 last.judge_at = Some(Instant::now() + CONNECT_TIME);
@@ -258,9 +274,11 @@ impl TaskTracker {
         }
     }
 
-    /// When the next process that ended without last words is given up, or the log of the next one is looked at.
+    /// When the next process that ended without last words is given up, a log is looked at, or a process is repeated.
     fn next_look(&self, after: Instant) -> Option<Instant> {
-        let due = |last: &LastReport| [last.gone_since.map(|at| at + LAST_WORDS), last.judge_at];
+        let due = |last: &LastReport| {
+            [last.gone_since.map(|at| at + LAST_WORDS), last.judge_at, last.repeat_at]
+        };
         self.reports.values().flat_map(due).flatten().filter(|at| *at > after).min()
     }
 }

@@ -219,6 +219,10 @@ fn a_removal_that_is_through_on_one_node_goes_on_on_the_other() {
     field.node(2).sh("pkill -KILL -x glusterfs");
     assert_ne!(field.node(2).sh("ls /srv/b/v").out, "", "the second node was too fast");
 
+    let runs =
+        || field.node(1).sh("grep -c 'Started running' /var/log/glusterfs/v-rebalance.log").out;
+    let runs_before = runs();
+
     [1, 2].into_iter().for_each(|node| field.start(node));
     // The files go to the third node, whose brick nobody finds without its daemon.
     field.until("an attempt that is too early", SETTLE, |field| {
@@ -230,8 +234,7 @@ fn a_removal_that_is_through_on_one_node_goes_on_on_the_other() {
     let commit = format!("{removal} commit");
     field.until(&commit, SETTLE, |field| field.gluster(1, &commit).exit == 0);
     assert_eq!(field.node(3).sh("find /srv/b/v/* -size +0 | wc -l").out, files);
-    let runs = field.node(1).sh("grep -c 'Started running' /var/log/glusterfs/v-rebalance.log");
-    assert_eq!(runs.out, "1\n", "the first node does not begin again");
+    assert_eq!(runs(), runs_before, "the first node does not begin again");
 }
 
 /// Stock's daemon tells a mount from `localhost` of other nodes, which that mount cannot reach; it never comes back.

@@ -305,7 +305,10 @@ fn all_folders_are_moved_though_the_old_brick_answers_after_the_new_one() {
     let field = with_late_old_brick(1, "");
     field.must(1, "volume remove-brick v node2:/srv/b/v start");
     await_removal(&field);
-    assert_eq!(field.node(1).sh("cat /srv/b/v/d*/e/f | wc -l").out, "20\n");
+    let log = field
+        .node(2)
+        .sh("grep -E 'Started|Connected|commit hash| E ' /var/log/glusterfs/v-rebalance.log");
+    assert_eq!(field.node(1).sh("cat /srv/b/v/d*/e/f | wc -l").out, "20\n", "{}", log.out);
     field.must(1, "volume remove-brick v node2:/srv/b/v commit");
 }
 
@@ -328,8 +331,9 @@ fn a_process_that_passes_over_folders_does_not_run_to_its_end() {
     assert_eq!(field.client.sh(fill).exit, 0);
     field.must(1, "volume remove-brick v node2:/srv/b/v start");
     let second = field.node(2);
-    second
-        .until("another one is launched", SETTLE, |it| it.sh("wc -l < /run/launches").out == "2\n");
+    second.until("another one is launched", SETTLE, |it| {
+        it.sh("test $(wc -l < /run/launches) -ge 2").exit == 0
+    });
     assert_ne!(second.sh("find /srv/b/v -maxdepth 1 -name 'f*' ! -perm 1000").out, "");
     field.must(1, "volume set v delay-gen.delay-duration 1");
     await_removal(&field);
