@@ -188,6 +188,20 @@ pub async fn refuse_unfit_clients(
 /// # Errors
 /// A process of the volume's last task still runs.
 pub async fn refuse_former_task(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
+    refuse_stopping_task(cx, volume).await?;
+    refuse_task_without_daemon(cx, volume, false).await
+}
+
+/// The same for the start of a removal, which unlike a repair can wait until bricks answer.
+///
+/// # Errors
+/// Also if a node of the last task is away, and no brick says whether its process runs.
+pub async fn refuse_possible_task(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
+    refuse_stopping_task(cx, volume).await?;
+    refuse_task_without_daemon(cx, volume, true).await
+}
+
+async fn refuse_stopping_task(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
     let (mut nodes, begun) = (holders(cx.view, volume), Instant::now());
     let has_completed = |node: &NodeId| {
         let progress =
@@ -220,30 +234,41 @@ pub async fn refuse_former_task(cx: &PlanContext<'_>, volume: &Volume) -> Result
         nodes = found.iter().map(|(node, _)| *node).collect();
         tokio::time::sleep(PAUSE).await;
     }
-    refuse_task_without_daemon(cx, volume).await
+    Ok(())
 }
 
 /// A process whose daemon is away is not told to stop. It is connected to all bricks, so the other nodes can tell it from a machine that is
-/// off. Waits up to 10 seconds.
-async fn refuse_task_without_daemon(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
+/// off. Waits up to 10 seconds. `must_know`: the silence of all bricks does not pass.
+async fn refuse_task_without_daemon(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    must_know: bool,
+) -> Result<(), Refusal> {
     let away = volume.bricks.iter().filter(|brick| !cx.view.alive.contains(&brick.node));
-    let away: BTreeSet<&str> = away.map(|brick| brick.host.as_str()).collect();
+    let away =
+        Vec::from_iter(BTreeSet::from_iter(away.map(|brick| brick.host.as_str()))).join(", ");
     if away.is_empty() {
         return Ok(());
     }
     let (request, begun) = (FindRebalancing { volume: volume.name.to_string() }, Instant::now());
     loop {
         let found = cx.ask_all(holders(cx.view, volume), request.clone()).await;
-        let mut found = found.into_iter().filter_map(|(_, it)| it.ok()).flatten();
-        let Some(address) = found.next() else { return Ok(()) };
-        if begun.elapsed() >= TASK_END_TIME {
+        let found = Vec::from_iter(found.into_iter().filter_map(|(_, it)| it.ok()));
+        let text = match found.iter().flatten().next() {
             // The first two sentences are stock's.
-            return Err(Refusal::staged(format!(
+            Some(address) => format!(
                 "Rebalance is in progress. Please retry after completion. A rebalance process at {address} is connected to the bricks, and \
-                 cannot be stopped while glusterd on {} is away. Bring that back, or end the process. Bricks forget a machine that \
-                 is off within a minute.",
-                Vec::from_iter(away).join(", ")
-            )));
+                 cannot be stopped while glusterd on {away} is away. Bring that back, or end the process. Bricks forget a machine that \
+                 is off within a minute."
+            ),
+            None if must_know && found.is_empty() && volume.task.is_some() => format!(
+                "No brick says whether a rebalance process still runs on {away}, whose glusterd is away. It could move files to the \
+                 bricks that leave. Bring that glusterd back, or repeat the command when a brick answers on a node with this build."
+            ),
+            None => return Ok(()),
+        };
+        if begun.elapsed() >= TASK_END_TIME {
+            return Err(Refusal::staged(text));
         }
         tokio::time::sleep(PAUSE).await;
     }

@@ -14,7 +14,7 @@ use super::missing_mounts::{
     FORCE_GOES_ON, await_mounts_at_sets, await_stranded_mounts, refuse_cut_off_mounts,
     refuse_missing_mounts, refuse_mounts_of_absent_member,
 };
-use super::motion::{new_task, refuse_former_task, refuse_unfit_clients};
+use super::motion::{new_task, refuse_possible_task, refuse_unfit_clients};
 use super::remove_layout::{Leaving, layout_after, leaving};
 use super::replication::{refuse_renumbered_locks, refuse_while_replicating};
 use super::thin_arbiter::refuse_lost_votes;
@@ -272,7 +272,8 @@ impl Operation for RemoveBrick {
         let mut after = match self.action {
             RemovalAction::Start => {
                 self.check_start(volume, &leaving)?;
-                refuse_former_task(cx, volume).await?;
+                refuse_compression(volume)?;
+                refuse_possible_task(cx, volume).await?;
                 refuse_unfit_clients(cx, volume, "remove-brick").await?;
                 self.check_bricks(cx, volume, &leaving).await?;
                 refuse_late_first_set(cx, volume).await?;

@@ -68,7 +68,11 @@ impl LocalNode {
         let asked = volume
             .local_bricks(view.me)
             .map(|(_, brick)| rebalancing_machines(&self.supervisor, volume, brick));
-        Ok(join_all(asked).await.into_iter().flatten().flatten().collect())
+        let answers = Vec::from_iter(join_all(asked).await.into_iter().flatten());
+        if answers.is_empty() {
+            return Err(Refusal::staged("No brick of the volume answers"));
+        }
+        Ok(answers.into_iter().flatten().collect())
     }
 
     /// Addresses, and this node's uuid for clients that come by its socket or by loopback. Of a volume that restricts its clients,

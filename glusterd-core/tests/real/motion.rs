@@ -968,8 +968,18 @@ fn no_removal_begins_beside_a_rebalance_process_whose_daemon_is_away() {
     field.kill(3);
     field.until("node3 is missed", SETTLE, |field| field.connected(1) == 1);
     field.must(1, "volume rebalance v stop");
+    // They may wait for a lock of the frozen one.
+    field.each(&[1, 2], |node| {
+        field.node(node).sh("kill -KILL $(cat /var/lib/glusterd/vols/v/rebalance/*.pid)")
+    });
     let remove = "volume remove-brick v node2:/srv/b/v start";
     refused(&field, remove, "cannot be stopped while glusterd on node3 is away");
+    let signal = |name| {
+        field.each(&[1, 2], |node| must(field.node(node), &format!("pkill -{name} -x glusterfsd")))
+    };
+    signal("STOP");
+    refused(&field, remove, "No brick says whether a rebalance process still runs on node3");
+    signal("CONT");
     must(field.node(3), "kill -KILL $(cat /var/lib/glusterd/vols/v/rebalance/*.pid)");
     field.must(1, remove);
 }
