@@ -81,7 +81,9 @@ pub use rename_node::RENAME_NODE;
 pub use replace_brick::REFUSES_ROOT_DEVICE;
 pub use replication::form as replication_form;
 pub use replication_workers::{REPLICATION_WORKERS, ShownWorker};
-pub use snapshot::{AUTO_DELETE, SNAPSHOT_SETTINGS, SnapshotLimits, form as snapshot_form};
+pub use snapshot::{
+    AUTO_DELETE, SNAPSHOT_SETTINGS, SnapshotLimits, auto_deleted, form as snapshot_form,
+};
 pub use status::{flag as status_flag, refuse_long_status};
 pub use table::{CommandRow, ROWS, row};
 pub use trend::{TREND, VOLUME_TREND};

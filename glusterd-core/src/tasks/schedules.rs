@@ -3,7 +3,7 @@
 //! For whoever leads the pool's upkeep, so that no node is special. What has been taken is seen from the snapshots
 //! themselves: a leader that is new goes on where the last one was.
 
-use crate::cli::{ROWS, SnapshotLimits};
+use crate::cli::{ROWS, SnapshotLimits, auto_deleted};
 use crate::health::LateSnapshot;
 use crate::host::{Host, OperatorEvent};
 use crate::model::{
@@ -57,22 +57,25 @@ impl ScheduledWork {
     }
 }
 
+fn schedule_of(volume: &Volume) -> Option<SnapshotSchedule> {
+    SnapshotSchedule::parse(volume.options.value(SCHEDULE)?).ok().filter(|_| volume.is_started())
+}
+
+/// Whether a schedule has taken it under `name`, which is that of [`ScheduledWork::Take`].
+fn is_taken_as(snapshot: &VolumeSnapshot, name: &str) -> bool {
+    snapshot.name.as_str().starts_with(&format!("{name}_GMT-"))
+        && snapshot.description.as_deref() == Some(SCHEDULED)
+}
+
 /// What a volume's schedule asks for now.
 fn due(view: &View, volume: &Volume, now_s: u64) -> Vec<ScheduledWork> {
-    let schedule =
-        volume.options.value(SCHEDULE).and_then(|text| SnapshotSchedule::parse(text).ok());
-    let Some(schedule) = schedule.filter(|_| volume.is_started()) else { return Vec::new() };
+    let Some(schedule) = schedule_of(volume) else { return Vec::new() };
     let all = view.snapshots_of(Some(volume.name.as_str()));
     let most = usize::try_from(SnapshotLimits::of(view, volume).hard).unwrap_or(usize::MAX);
     let (mut work, mut count) = (Vec::new(), all.len());
     for (interval, kept) in schedule.iter() {
         let name = format!("{}_{interval}", volume.name);
-        let prefix = format!("{name}_GMT-");
-        let is_one = |snapshot: &&&Arc<VolumeSnapshot>| {
-            snapshot.name.as_str().starts_with(&prefix)
-                && snapshot.description.as_deref() == Some(SCHEDULED)
-        };
-        let mut taken: Vec<_> = all.iter().filter(is_one).collect();
+        let mut taken: Vec<_> = all.iter().filter(|one| is_taken_as(one, &name)).collect();
         // One from the future is from before the clock was set right. As the newest it would drive out what is taken now,
         // which would be due again at once.
         let until = (now_s + CLOCKS_APART_S) * 1000;
@@ -84,17 +87,40 @@ fn due(view: &View, volume: &Volume, now_s: u64) -> Vec<ScheduledWork> {
         let present = interval.begin_s(now_s) * 1000..=until;
         if !taken.iter().any(|one| present.contains(&one.created_ms)) {
             // At the volume's limit the oldest one makes room, but never the last: taking the next one may fail.
+            // Above the limit it would make none.
             if let [oldest, _, ..] = &taken[surplus..]
-                && count >= most
+                && count == most
             {
                 work.push(ScheduledWork::Delete(oldest.name.clone()));
                 count -= 1;
             }
-            count += 1;
+            count += usize::from(count < most);
             work.push(ScheduledWork::Take(volume.name.to_string(), name));
         }
     }
     work
+}
+
+/// For a snapshot that is due.
+///
+/// # Errors
+/// `auto-delete` leaves less than one for each interval, and would delete one that is due again at once. Snapshots would be taken
+/// without end, and none be older than a minute.
+fn refuse_endless_takes(view: &View, volume: &Volume, now_s: u64) -> Result<(), Refusal> {
+    let Some((schedule, oldest)) = schedule_of(volume).zip(auto_deleted(view, volume)) else {
+        return Ok(());
+    };
+    let (soft, intervals) = (SnapshotLimits::of(view, volume).soft, schedule.iter().count());
+    let is_present = schedule.iter().any(|(interval, _)| {
+        is_taken_as(oldest, &format!("{}_{interval}", volume.name))
+            && oldest.created_ms >= interval.begin_s(now_s) * 1000
+    });
+    if !is_present || soft >= intervals as u64 {
+        return Ok(());
+    }
+    Err(Refusal::staged(format!(
+        "The schedule needs {intervals} snapshots, and auto-delete keeps {soft}. Raise the limits: gluster snapshot config"
+    )))
 }
 
 /// What has failed: when it was tried last, and why.
@@ -199,8 +225,13 @@ async fn run(
     let operation = (row.parse)(&request).map_err(|refusal| refusal.text)?;
     let not_due = Refusal::staged("The schedule does not ask for it any more");
     let condition = |view: &View| {
-        let is_due = |volume: &Arc<Volume>| due(view, volume, host.unix_time_s()).contains(work);
-        view.volumes.get(volume).is_some_and(is_due).then_some(()).ok_or_else(|| not_due.clone())
+        let now_s = host.unix_time_s();
+        let volume = view.volumes.get(volume).filter(|it| due(view, it, now_s).contains(work));
+        let volume = volume.ok_or_else(|| not_due.clone())?;
+        match work {
+            ScheduledWork::Take(..) => refuse_endless_takes(view, volume, now_s),
+            ScheduledWork::Delete(_) => Ok(()),
+        }
     };
     let mut reply = request.clone();
     match engine.run(&Conditional { operation, condition }, &mut reply).await {
@@ -213,6 +244,7 @@ async fn run(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::AUTO_DELETE;
     use crate::supervise::sample;
 
     const HOUR_S: u64 = 3600;
@@ -325,6 +357,31 @@ mod tests {
         let two = [("v_hourly", 2 * HOUR_S), ("v_daily", 49 * HOUR_S), ("v_daily", 25 * HOUR_S)];
         let want = ["+v_hourly", "-v_daily_GMT-176400", "+v_daily"];
         check_below(4, "hourly=9,daily=9", &two, &want);
+    }
+
+    #[test]
+    fn above_the_limit_none_is_deleted_in_vain() {
+        let hours = [1, 2, 3, 4].map(|hours| ("v_hourly", hours * HOUR_S));
+        check_below(3, "hourly=9", &hours, &["+v_hourly"]);
+        // One that cannot be taken needs no room.
+        let two = [("v_hourly", 2 * HOUR_S), ("v_daily", 49 * HOUR_S), ("v_daily", 25 * HOUR_S)];
+        check_below(3, "hourly=9,daily=9", &two, &["+v_hourly", "-v_daily_GMT-176400", "+v_daily"]);
+    }
+
+    #[test]
+    fn schedule_and_auto_delete_do_not_undo_each_other() {
+        let is_refused = |hard: u64, taken: &[(&str, u64)]| {
+            let mut volume = scheduled("hourly=1,daily=1");
+            volume.snap_max_hard_limit = hard;
+            let mut view = sample::with_global(View::alone(sample::ME), AUTO_DELETE, "enable");
+            for (name, ago_s) in taken {
+                take(&mut view, &format!("{name}_GMT-{ago_s}"), NOW_S - ago_s);
+            }
+            refuse_endless_takes(&view, &volume, NOW_S).is_err()
+        };
+        assert!(is_refused(2, &[("v_hourly", 60)]));
+        assert!(!is_refused(2, &[("v_hourly", HOUR_S)]));
+        assert!(!is_refused(3, &[("v_daily", 2 * HOUR_S), ("v_hourly", HOUR_S)]));
     }
 
     #[test]

@@ -179,8 +179,8 @@ fn snapshot_volume(cx: &PlanContext<'_>, of: SnapshotOf, volume: &Volume, id: Vo
     }
 }
 
-/// The oldest one, if there is one too many with the one to come.
-fn surplus<'v>(view: &'v View, volume: &Volume) -> Option<&'v Arc<VolumeSnapshot>> {
+/// The snapshot that `auto-delete` removes for the next one: the oldest, if there would be one too many.
+pub fn auto_deleted<'v>(view: &'v View, volume: &Volume) -> Option<&'v Arc<VolumeSnapshot>> {
     let known = view.snapshots_of(Some(volume.name.as_str()));
     let is_too_many = known.len() as u64 + 1 > SnapshotLimits::of(view, volume).soft;
     let deletes = view.global.options.is_on(AUTO_DELETE);
@@ -274,7 +274,7 @@ impl Operation for CreateSnapshot {
             crate::options::refresh_op_versions(&mut origin, view.options());
             converge.push(origin.name.clone());
         }
-        let oldest = surplus(view, volume);
+        let oldest = auto_deleted(view, volume);
         let events = news(view, volume, &snapshot, oldest);
         let mut edits = vec![
             Edit::OwnBricks(new.id),
@@ -318,7 +318,7 @@ mod tests {
                 let one = snapshot(&format!("s{number}"), Status::Stopped);
                 Arc::make_mut(&mut pool.snapshots).insert(one.name.clone(), Arc::new(one));
             }
-            let events = news(&pool, &of, &snapshot("new", status), surplus(&pool, &of));
+            let events = news(&pool, &of, &snapshot("new", status), auto_deleted(&pool, &of));
             let shown = |event: &OperatorEvent| match event {
                 OperatorEvent::SnapshotActivated(name, _) => format!("{name} is active"),
                 OperatorEvent::SnapshotDeleted(name, _) => format!("{name} is gone"),

@@ -13,6 +13,7 @@ mod status;
 mod taking;
 
 pub use config::{AUTO_DELETE, SNAPSHOT_SETTINGS, SnapshotLimits};
+pub use create::auto_deleted;
 pub use lists::taken_at;
 
 use super::common::CommandArgs;
