@@ -15,7 +15,7 @@ use crate::store::keys::{self, RecordKind};
 use coord_api::{CoordinatorExt, ErrorKind, ReadOpts, Txn};
 use std::net::IpAddr;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 /// `GF_PROBE_SAME_UUID` of stock's answers.
 const SAME_UUID: i32 = 5;
@@ -23,6 +23,8 @@ const SAME_UUID: i32 = 5;
 const ARRIVAL: Duration = Duration::from_secs(10);
 /// A node that was sent away has left the store by then.
 const DEPARTURE: Duration = Duration::from_secs(20);
+/// So long before a command gives up, it is told that a node has not left.
+const ANSWER_TIME: Duration = Duration::from_millis(500);
 /// How the failure of a `peer detach` begins that has been committed.
 pub const STILL_NEEDED: &str = "The peer is detached, but the built-in store may still need it";
 /// A daemon that has just started, or was just detached, has announced itself by then.
@@ -30,6 +32,36 @@ const ANNOUNCEMENT: Duration = Duration::from_secs(5);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 /// The first pause while an invited node is on its way, which mostly takes a few of them. Pauses grow to [`LOOK_AGAIN`].
 const LOOK_AGAIN_FIRST: Duration = Duration::from_millis(2);
+
+/// Takes a detached node out of the built-in store. `may_go`: it runs, and has some time to leave by itself. The error says why it is still there.
+async fn take_out(
+    own: &dyn OwnStore,
+    node: NodeId,
+    may_go: bool,
+    until: Instant,
+) -> Result<(), String> {
+    // Half of the time that is left stays for the removal.
+    let gone_by =
+        Instant::now() + DEPARTURE.min(until.saturating_duration_since(Instant::now()) / 2);
+    while may_go && Instant::now() < gone_by {
+        match own.members().await {
+            // The key is the last that it takes along.
+            Ok(members) if !members.contains(&node) => {
+                if own.knows_key_of(node).await.is_ok_and(|knows| !knows) {
+                    return Ok(());
+                }
+            }
+            Ok(_) => {}
+            Err(error) => tracing::debug!(%error, "who is in the store is not known now"),
+        }
+        tokio::time::sleep(LOOK_AGAIN).await;
+    }
+    let Err(error) = own.remove(node).await else { return Ok(()) };
+    match may_go && own.members().await.is_ok_and(|members| !members.contains(&node)) {
+        true => Ok(()),
+        false => Err(membership::cause(&error)),
+    }
+}
 
 impl LocalNode {
     pub(super) async fn find_peer(&self, name: &str) -> Result<PeerCandidate, Refusal> {
@@ -297,28 +329,19 @@ impl LocalNode {
     ) -> Result<(), Refusal> {
         let (node, may_go) = (NodeId(asked.node), asked.may_go);
         let Some(own) = &self.own_store else { return Ok(()) };
-        let gone_by = until.min(Instant::now() + DEPARTURE);
-        while may_go && Instant::now() < gone_by {
-            match own.members().await {
-                // The key is the last that it takes along.
-                Ok(members) if !members.contains(&node) => {
-                    if own.knows_key_of(node).await.is_ok_and(|knows| !knows) {
-                        return Ok(());
-                    }
-                }
-                Ok(_) => {}
-                Err(error) => tracing::debug!(%error, "who is in the store is not known now"),
-            }
-            tokio::time::sleep(LOOK_AGAIN).await;
-        }
-        let Err(error) = own.remove(node).await else { return Ok(()) };
-        tracing::warn!(%node, %error, "a former member is still in the store of the pool");
-        if !may_go || own.members().await.is_ok_and(|members| !members.contains(&node)) {
+        // The command would take this node's silence for success.
+        let removal = timeout_at(until - ANSWER_TIME, take_out(&**own, node, may_go, until)).await;
+        let Err(why) =
+            removal.unwrap_or_else(|_| Err("the store has not answered in time".to_owned()))
+        else {
+            return Ok(());
+        };
+        tracing::warn!(%node, why, "a former member is still in the store of the pool");
+        if !may_go {
             return Ok(());
         }
         Err(Refusal::staged(format!(
-            "{STILL_NEEDED}: {}. Leave it running until 'glusterd coordinator status' does not list it any more.",
-            membership::cause(&error)
+            "{STILL_NEEDED}: {why}. Leave it running until 'glusterd coordinator status' does not list it any more."
         )))
     }
 

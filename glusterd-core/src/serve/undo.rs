@@ -5,7 +5,7 @@
 use super::commands::{Commands, GivenCommand};
 use crate::cli::{AUTO_DELETE, IF_HEALED, SNAPSHOT_SETTINGS, bitrot_form, heal_form};
 use crate::model::{
-    Refusal, SCHEDULE, SCHEDULED, SNAPSHOT_MOUNTS, SnapshotSchedule, VolumeSnapshot, boolean,
+    Refusal, SCHEDULE, SCHEDULED, SNAPSHOT_MOUNTS, SnapshotSchedule, VolumeSnapshot, boolean, errno,
 };
 use crate::options::MASTERS;
 use crate::rpc::cli::CliProc;
@@ -66,29 +66,42 @@ impl Commands {
         refuse_namesakes(entry, found.iter().take_while(|later| later.revision != revision))?;
         let steps = undo(&self.engine.store().view(), entry)?;
         let commands: Vec<String> = steps.iter().map(|step| step.words.clone()).collect();
-        let (mut done, mut refused) = (Vec::new(), Vec::new());
+        let mut outcomes: Vec<Result<(), Refusal>> = Vec::new();
         // One refusal must not keep the other options, which may protect the volume, from going back.
         for step in steps.iter().filter(|_| yes) {
-            if !refused.is_empty() && self.engine.store().away_for().is_some() {
+            if outcomes.iter().any(Result::is_err) && self.engine.store().away_for().is_some() {
                 break;
             }
             let command = format!("{} (undo {revision})", step.words);
-            match self.give(&ChangeAuthor { command, ..author.clone() }, step).await {
-                Ok(_) => done.push(step.words.as_str()),
-                Err(why) => {
-                    refused.push(format!("'{}': {}", step.words, why.text.trim_end_matches('.')))
-                }
-            }
+            outcomes
+                .push(self.give(&ChangeAuthor { command, ..author.clone() }, step).await.map(drop));
         }
-        if !refused.is_empty() {
-            let rest = match done.is_empty() {
-                true => "Nothing was changed".to_owned(),
-                false => format!("Done: {}. The same undo tries the rest again", done.join(", ")),
-            };
-            return Err(no(format!("{}. {rest}", refused.join(". "))));
+        if outcomes.iter().any(Result::is_err) {
+            return Err(no(partly_undone(&commands, &outcomes)));
         }
         Ok(Undone { commands, is_done: yes })
     }
+}
+
+/// What to say if a command has failed. `outcomes`: of the first `commands`; the others were not given.
+fn partly_undone(commands: &[String], outcomes: &[Result<(), Refusal>]) -> String {
+    let (mut done, mut said) = (Vec::new(), Vec::new());
+    for (command, outcome) in commands.iter().zip(outcomes) {
+        match outcome {
+            Ok(()) => done.push(command.as_str()),
+            Err(why) => said.push(format!("'{command}': {}", why.text.trim_end_matches('.'))),
+        }
+    }
+    let left = &commands[outcomes.len()..];
+    said.extend((!done.is_empty()).then(|| format!("Done: {}", done.join(", "))));
+    said.extend((!left.is_empty()).then(|| format!("Not tried: {}", left.join(", "))));
+    let is_unknown =
+        outcomes.iter().any(|it| it.as_ref().is_err_and(|why| why.errno == errno::OUTCOME_UNKNOWN));
+    let end = match done.is_empty() && !is_unknown {
+        true => "Nothing was changed",
+        false => "The same undo tries the rest again",
+    };
+    format!("{}. {end}", said.join(". "))
 }
 
 /// Pure.
@@ -376,6 +389,23 @@ mod tests {
             (Err(no), Err(part)) => assert!(no.text.contains(part), "{}", no.text),
             (got, want) => panic!("{got:?}, not {want:?}"),
         }
+    }
+
+    #[test]
+    fn an_unknown_outcome_is_not_told_as_no_change() {
+        let commands = ["a", "b", "c"].map(String::from);
+        let refused = || Err(no("No.".to_owned()));
+        let unknown = Err(no("Gone.".to_owned()).with_errno(errno::OUTCOME_UNKNOWN));
+        let again = "The same undo tries the rest again";
+        assert_eq!(
+            partly_undone(&commands, &[unknown]),
+            format!("'a': Gone. Not tried: b, c. {again}")
+        );
+        assert_eq!(
+            partly_undone(&commands[..2], &[refused(), Ok(())]),
+            format!("'a': No. Done: b. {again}")
+        );
+        assert_eq!(partly_undone(&commands[..1], &[refused()]), "'a': No. Nothing was changed");
     }
 
     #[test]
