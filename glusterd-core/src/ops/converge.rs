@@ -140,6 +140,11 @@ impl Converger {
         known.lasting(Instant::now()).into_iter().filter_map(told).collect()
     }
 
+    /// See [`KeptVolumes::refuse_start`].
+    pub fn refuse_start(&self, name: &VolumeName) -> Option<String> {
+        self.known.lock().refuse_start(name, Instant::now())
+    }
+
     /// For the next start, to which the store's versions would say nothing.
     fn note_kept(&self) {
         let kept = self.known.lock().lasting(Instant::now());

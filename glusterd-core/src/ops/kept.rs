@@ -16,6 +16,9 @@ use tokio::time::Instant;
 /// store has, or an administrator whom the next start asks: versions that are counted on from an earlier state say nothing.
 pub const CATCH_UP_TIME: Duration = Duration::from_secs(10);
 
+/// A start that was refused for a kept volume decides if it is given again within this time.
+const CONFIRMATION_TIME: Duration = Duration::from_secs(300);
+
 #[derive(Clone, Debug)]
 struct Kept {
     volume: Arc<Volume>,
@@ -24,6 +27,8 @@ struct Kept {
     /// How often that had been started when it was found.
     starts: u64,
     since: Instant,
+    /// When a start of the volume was last refused for it.
+    warned_at: Option<Instant>,
 }
 
 /// The volumes that the node knows, and those among them that are kept against the store's word.
@@ -96,7 +101,13 @@ impl KeptVolumes {
         let state = found.map(|found| (found.id, found.version));
         match self.kept.get(&known.name) {
             None if is_later => None,
-            None => Some(Kept { volume: known.clone(), found: state, starts, since: at }),
+            None => Some(Kept {
+                volume: known.clone(),
+                found: state,
+                starts,
+                since: at,
+                warned_at: None,
+            }),
             Some(kept) => {
                 let is_decided = match at - kept.since >= CATCH_UP_TIME {
                     true => {
@@ -115,6 +126,20 @@ impl KeptVolumes {
         lasting.map(|(name, _)| name.clone()).collect()
     }
 
+    /// Why the volume is not started now. A start decides for what the store has, and is also the advice for any brick that is down,
+    /// so it has to be given twice.
+    pub fn refuse_start(&mut self, name: &VolumeName, at: Instant) -> Option<String> {
+        let kept = self.kept.get_mut(name).filter(|it| at - it.since >= CATCH_UP_TIME)?;
+        let warned_at = kept.warned_at.replace(at);
+        if warned_at.is_some_and(|it| at - it < CONFIRMATION_TIME) {
+            return None;
+        }
+        let warning = self.warning(name)?;
+        Some(format!(
+            "On this node {warning}. To decide for the state that the service has, give this command again"
+        ))
+    }
+
     /// What the log says of a kept volume; `None`: it is not kept any more.
     pub fn warning(&self, name: &VolumeName) -> Option<String> {
         let kept = self.kept.get(name)?;
@@ -126,7 +151,7 @@ impl KeptVolumes {
             ),
             Some((id, _)) if id != kept.volume.id => format!(
                 "the coordination service has another volume {name} than the one that has bricks \
-                 here: these stay as they are. 'gluster volume start {name} force' decides for the other"
+                 here: these stay as they are. 'gluster volume start {name} force', given twice, decides for the other"
             ),
             Some((_, version)) if version > kept.volume.version => format!(
                 "volume {name} has changes here that the store lacked when it was restored, or forced to go on without this node: its \
@@ -136,7 +161,7 @@ impl KeptVolumes {
             Some((_, version)) => format!(
                 "the coordination service has an earlier state of volume {name} (version {version}, \
                  here {}): its bricks stay as they are, and commands for it have no effect here. Restart glusterd here: then \
-                 'glusterd coordinator keep' decides. 'gluster volume start {name} force' makes the earlier state count, \
+                 'glusterd coordinator keep' decides. 'gluster volume start {name} force', given twice, makes the earlier state count, \
                  and ends the bricks that it lacks",
                 kept.volume.version
             ),
@@ -169,6 +194,17 @@ mod tests {
         let is_kept = acted_on != now.volume("v").map(|volume| volume.version);
         assert_eq!(!kept.is_empty(), is_kept);
         assert_eq!(known.warning(&volume("v", &[]).name).is_some(), is_kept);
+    }
+
+    #[test]
+    fn a_start_decides_only_when_it_is_repeated_soon() {
+        let (mut known, now, name) = (KeptVolumes::default(), Instant::now(), sample::name("v"));
+        known.remember(&seen(vec![at_version(5)]));
+        assert_eq!(known.refuse_start(&name, now), None);
+        known.take_in(&seen(vec![at_version(3)]), now);
+        let refused = [20, 30, 900]
+            .map(|s| known.refuse_start(&name, now + Duration::from_secs(s)).is_some());
+        assert_eq!(refused, [true, false, true]);
     }
 
     #[test]

@@ -261,6 +261,9 @@ impl LocalNode {
     pub(super) async fn check_start(&self, volume: &str, force: bool) -> Result<(), Refusal> {
         let view = self.store.view();
         let volume = view.volume(volume).ok_or_else(no_such_volume)?;
+        if let Some(why) = self.converger.refuse_start(&volume.name) {
+            return Err(Refusal::staged(why));
+        }
         for (_, brick) in volume.local_bricks(self.me()).filter(|(_, b)| b.snap_status >= 0) {
             // A crash between create's commit and its marks leaves a volume without them.
             let is_first = volume.start_epoch == 0;

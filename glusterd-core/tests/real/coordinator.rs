@@ -157,8 +157,13 @@ fn a_brick_that_is_added_before_the_restored_node_starts_is_kept() {
     let brick = field.node(3).sh("pgrep -x glusterfsd").out;
     field.start(1);
     field.until("node 3 says what it keeps", SETTLE, |field| {
-        field.node(1).sh("glusterd health").out.contains("node3 goes by another state of v")
+        let health = field.node(1).sh("glusterd health").out;
+        ["node2", "node3"]
+            .iter()
+            .all(|it| health.contains(&format!("{it} goes by another state of v")))
     });
+    let started = field.gluster(1, "volume start v force");
+    assert!(started.err.contains("give this command again"), "{started:?}");
     field.node(3).end("TERM");
     field.start(3);
     field.until("it is decided", SETTLE, |field| {
