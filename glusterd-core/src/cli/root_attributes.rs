@@ -13,9 +13,8 @@ use crate::ops::{GetBrickRoot, NodeError, PlanContext, SetRootAttributes};
 
 /// A disk or a node may have failed.
 const ASKED_SETS_MAX: usize = 8;
+const MAY_LACK: &str = "new bricks may lack the owner, mode and access lists of the volume's root";
 
-/// With `force`, nodes of a former build leave the roots as they are, and the log says so.
-///
 /// # Errors
 /// No old brick tells them, or a new root does not take them.
 pub async fn copy_root_attributes(
@@ -24,24 +23,16 @@ pub async fn copy_root_attributes(
     placed: &[PlacedBrick],
     force: bool,
 ) -> Result<(), Refusal> {
-    let go_on_without = || {
-        if !force {
-            return Err(Refusal::staged(format!(
-                "A node with a brick of {} runs a former build of glusterd, so the new bricks cannot be given the owner, mode and access \
-                 lists of its root, and users could be shut out of the volume. Upgrade that node first. After 'force', set them \
-                 again through a mount.",
-                volume.name
-            )));
-        }
-        tracing::warn!(volume = %volume.name, "new bricks may lack the owner, mode and access lists of the volume's root");
-        Ok(())
-    };
-    let found = match of_oldest_set(cx, volume).await {
+    let attributes = match of_oldest_set(cx, volume).await {
+        Ok(Some(attributes)) => attributes,
+        Ok(None) => return beside_former_build(volume, force),
         // A node that is lost with a volume's only brick can be detached only after another brick has come.
-        Err(_) if force && !volume.is_started() => None,
-        found => found?,
+        Err(_) if force && !volume.is_started() => {
+            tracing::warn!(volume = %volume.name, "{MAY_LACK}");
+            return Ok(());
+        }
+        Err(refusal) => return Err(refusal),
     };
-    let Some(attributes) = found else { return go_on_without() };
     let set = |brick: &PlacedBrick| {
         (
             brick.node,
@@ -55,9 +46,24 @@ pub async fn copy_root_attributes(
     let mut done = cx.ask_each(placed.iter().map(set).collect()).await;
     done.retain(|(_, it)| !it.as_ref().is_err_and(NodeError::is_of_older_build));
     if done.len() < placed.len() {
-        go_on_without()?;
+        beside_former_build(volume, force)?;
     }
     all_done(cx.view, done, PRE_VALIDATION).map(drop)
+}
+
+/// Nodes of a former build leave the roots as they are. That passes with `force`, but not for a second set, which could close the root.
+fn beside_former_build(volume: &Volume, force: bool) -> Result<(), Refusal> {
+    let has_sets = volume.bricks.len() > volume.layout.leaf();
+    if force && has_sets {
+        tracing::warn!(volume = %volume.name, "{MAY_LACK}");
+        return Ok(());
+    }
+    Err(Refusal::staged(format!(
+        "A node with a brick of {} runs a former build of glusterd, so the new bricks cannot be given the owner, mode and access \
+         lists of its root, and users could be shut out of the volume. Upgrade that node first.{}",
+        volume.name,
+        if has_sets { " After 'force', set them again through a mount." } else { "" }
+    )))
 }
 
 /// Of the oldest set that answers: those that stock's daemon has added lack some of it.
@@ -108,6 +114,17 @@ fn current(roots: &[(&str, BrickRoot)]) -> Option<RootAttributes> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn force_adds_no_second_set_beside_a_former_build() {
+        let mut volume = crate::supervise::sample::volume("v", &["/a", "/b"]);
+        assert!(beside_former_build(&volume, true).is_err());
+        volume.bricks.extend(volume.bricks.clone());
+        assert!(
+            beside_former_build(&volume, true).is_ok()
+                && beside_former_build(&volume, false).is_err()
+        );
+    }
 
     #[test]
     fn a_copy_that_is_behind_does_not_count() {
