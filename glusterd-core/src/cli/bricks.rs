@@ -122,7 +122,7 @@ impl<'a> WantedBricks<'a> {
         {
             return Err(Refusal::staged(format!(
                 "Brick {brick} would lie on the file system of a snapshot, which belongs to the volume that it was made for. \
-                 To use files that are there, copy them or mount that file system outside of {SNAPSHOT_MOUNTS}"
+                 To use files that are there, copy them, or clone the snapshot"
             )));
         }
         let named = self.bricks.iter().map(|brick| &brick.host);

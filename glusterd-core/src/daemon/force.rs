@@ -57,7 +57,7 @@ async fn cut_off_restore(settings: &Settings) -> Option<String> {
     (content == FOR_RESTORE).then(|| {
         format!(
             "'glusterd coordinator restore' was cut off on this node, and the store may have a part of the backup. Stop glusterd and \
-             restore again; or, to go on with what the store has, remove {unfinished}"
+             restore again; or, to go on with what the store has, stop it, empty the file {unfinished} and give '{COMMAND}'"
         )
     })
 }

@@ -133,7 +133,8 @@ fn files_corrupted(node: &str, volume: &str, brick: &str, files: u64) -> Finding
     );
     let remedy = format!(
         "'gluster volume bitrot {volume} scrub status' lists them. If the other bricks of the set have a file intact, remove it with all its \
-         hard links from {path} on {node}, also that in {path}/.glusterfs, and run 'gluster volume heal {volume} full'. Otherwise restore it from a backup"
+         hard links from {path} on {node}, also that in {path}/.glusterfs, and run 'gluster volume heal {volume} full'. Otherwise restore it from a backup. \
+         A file that was changed while detection was off may be intact though all bricks list it: 'gluster volume bitrot {volume} disable' makes it readable"
     );
     of_volume(volume, finding("files-corrupted", Severity::Error, brick, reason, remedy))
 }

@@ -195,7 +195,8 @@ fn a_forced_quorum_that_was_cut_off_is_finished_by_repeating_it() {
     holds(&field, 1, &["may be at work on this node's store"]);
     node.end("TERM");
     node.sh(&format!("flock /var/lib/glusterd/coordination/local/lock echo restore > {forcing}"));
-    assert!(node.sh(force).err.contains("restore again"));
+    let advice = node.sh(force).err;
+    assert!(advice.contains("restore again") && advice.contains("empty the file"), "{advice}");
     node.sh(&format!(": > {forcing}"));
     let finished = node.sh(force);
     assert!(finished.out.contains("only master of the store now"), "{finished:?}");
