@@ -89,7 +89,12 @@ fn lines_of(conf: &str) -> impl Iterator<Item = (String, String)> {
 
 /// The note of what this daemon has written last of a session. The monitor works in its folder, and stock's tools remove that.
 pub fn note_path(work: &str, volume: &Volume, session: &ReplicationSession) -> String {
-    format!("{work}/coordination/sessions/{}", session.secondary.folder(&volume.name))
+    note_of_folder(work, &session.secondary.folder(&volume.name))
+}
+
+/// The same, by the name of the session's folder.
+pub fn note_of_folder(work: &str, folder: &str) -> String {
+    format!("{work}/coordination/sessions/{folder}")
 }
 
 /// Written before the session's files. `now`: as they are until then, which a crash leaves behind.

@@ -10,7 +10,9 @@ use super::replication::{
 };
 use super::supervisor::Supervisor;
 use crate::host::{Dirs, Process, ProcessRef, Signal};
-use crate::mirror::replication::{as_files_say, conf, is_same_conf, note, note_path, settings};
+use crate::mirror::replication::{
+    as_files_say, conf, is_same_conf, note, note_of_folder, note_path, settings,
+};
 use crate::model::{ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeName};
 use crate::store::View;
 use std::collections::btree_map::Entry;
@@ -191,7 +193,7 @@ impl Supervisor {
                 None => view.deleted.has_name(primary.as_str()),
             };
             // One that only stock's daemon has known may be lacking in the pool by mistake.
-            let note = format!("{}/coordination/sessions/{folder}", self.host.dirs().work);
+            let note = note_of_folder(&self.host.dirs().work, &folder);
             if is_gone && self.host.read(&note, FILE_BYTES_MAX).await.is_ok() {
                 tracing::warn!(%primary, %secondary, "the monitor of a session that was deleted is ended");
                 if let Err(why) = self.end_monitor(&primary, &secondary, Some(process.pid)).await {
@@ -334,7 +336,7 @@ impl Supervisor {
             let removed = self.host.remove_tree(&path).await;
             removed.map_err(|error| format!("{path}: {error}"))?;
         }
-        self.unlink(&format!("{}/coordination/sessions/{folder}", self.host.dirs().work)).await;
+        self.unlink(&note_of_folder(&self.host.dirs().work, folder)).await;
         self.monitors.lock().remove(&key);
         Ok(())
     }
