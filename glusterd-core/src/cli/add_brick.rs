@@ -4,6 +4,7 @@
 
 use super::bricks::{PlacedBrick, WantedBricks, overridden, parse_bricks};
 use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus};
+use super::compression::refuse_compression;
 use super::conflicting_files::refuse_conflicts_of_added;
 use super::former_bricks::{
     refuse_arbiters_as_copies, refuse_former_files, refuse_left_links, refuse_lost_heal_marks,
@@ -15,10 +16,11 @@ use super::missing_mounts::{
 };
 use super::motion::{blame_new, by_node, expect_new, mark_new, refuse_former_task};
 use super::root_attributes::copy_root_attributes;
+use super::stale_attributes::may_have_files;
 use crate::model::{Brick, BrickSpec, Kind, Layout, Refusal, Status, Volume};
 use crate::ops::{
-    Access, AwaitClients, CommandHooks, Commit, FindAnyFile, FindOpenFile, JoiningBricks,
-    Operation, PlanContext, UnmarkBricks,
+    Access, AwaitClients, CommandHooks, Commit, FindOpenFile, JoiningBricks, Operation,
+    PlanContext, UnmarkBricks,
 };
 use crate::options::set_client_threads;
 use crate::rpc::Dict;
@@ -204,11 +206,9 @@ async fn refuse_open_files(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), 
 }
 
 /// Only bricks that run can note that new copies are empty. Without that note clients list the empty ones, and healing may
-/// delete the files. A brick whose node does not say may have some. Stock's daemon refuses only a stopped volume that has copies already.
+/// delete the files. Stock's daemon refuses only a stopped volume that has copies already.
 async fn refuse_unserved_files(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
-    let ask = |brick: &Brick| (brick.node, FindAnyFile { path: brick.path.clone() });
-    let found = cx.ask_each(volume.bricks.iter().map(ask).collect()).await;
-    match found.iter().any(|(_, file)| !matches!(file, Ok(None))) {
+    match may_have_files(cx, volume).await {
         false => Ok(()),
         true => Err(Refusal::staged(format!(
             "{NOT_STARTED} The new copies would hide the files of {0}, and healing could delete them. First: gluster volume \
@@ -265,6 +265,9 @@ impl Operation for AddBrick {
         self.check(volume, &layout, cx.view.global.op_version)?;
         refuse_former_task(cx, volume).await?;
         let raises = layout.replica > volume.layout.replica;
+        if raises {
+            refuse_compression(volume)?;
+        }
         let hosts: Vec<String> = volume.bricks.iter().map(|brick| brick.host.clone()).collect();
         let wanted = self.wanted(volume, &layout, &hosts);
         let found = wanted.check_hosts(cx).await?;

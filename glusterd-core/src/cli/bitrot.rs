@@ -3,9 +3,10 @@
 //! Facts: glusterd-bitrot.c:20-830; glusterd-utils.c `glusterd_bitrot_volume_node_rsp` (v10.3).
 
 use super::common::{self, CommandArgs, answered, shown_host, some_holders};
+use super::compression::beside_bitrot;
 use crate::model::{Refusal, Volume};
 use crate::ops::{Access, CallService, Commit, Operation, PlanContext};
-use crate::options::{disable_bitrot, enable_bitrot};
+use crate::options::{COMPRESSION, disable_bitrot, enable_bitrot};
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
 use crate::supervise::{BITD, SCRUB};
@@ -60,6 +61,9 @@ impl Bitrot {
             return no(text.to_owned());
         }
         let enabled = volume.options.is_on("features.bitrot");
+        if self.op == op::ENABLE && !enabled && volume.options.is_on(COMPRESSION) {
+            return Err(beside_bitrot());
+        }
         if self.op == op::ENABLE {
             return if enabled { no("Bitrot is already enabled".to_owned()) } else { Ok(()) };
         }

@@ -72,7 +72,7 @@ impl CreateVolume {
         let may_blame =
             |it: &PlacedBrick| !it.checked.blamed.is_empty() || it.checked.blame_doubt.is_some();
         if placed.iter().any(may_blame) {
-            volume.options.remove("cluster.granular-entry-heal");
+            volume.options.remove(crate::options::GRANULAR);
         }
         Ok(volume)
     }

@@ -5,7 +5,7 @@
 
 use super::common::{CommandArgs, PoolStatus, handler_volume, some_holders};
 use super::set::SetVolume;
-use super::unhealed::why_unhealed;
+use super::unhealed::refuse_granular_healing;
 use crate::model::{Brick, BrickSpec, Kind, NodeId, Refusal, Volume};
 use crate::ops::{
     Access, CLI_LONG_TIMEOUT, CallService, Commit, NodeError, Operation, PlanContext,
@@ -202,14 +202,8 @@ impl Operation for Heal {
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let volume = handler_volume(cx.view, &self.volume)?;
         let switch = self.switch(volume)?;
-        if self.request.contains(IF_HEALED)
-            && let Some(why) = why_unhealed(cx, volume).await
-        {
-            return Err(Refusal::staged(format!(
-                "In volume {0} {why}. Granular healing would pass over names that changed before it was on. Wait until 'gluster \
-                 volume heal {0} info' lists nothing.",
-                volume.name
-            )));
+        if self.request.contains(IF_HEALED) {
+            refuse_granular_healing(cx, volume).await?;
         }
         let mut results = Vec::new();
         let commit = match switch {

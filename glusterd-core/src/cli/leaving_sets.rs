@@ -1,4 +1,4 @@
-//! Reads what the sets hold that `remove-brick … commit` takes out of their volume.
+//! Reads what sets hold, above all those that `remove-brick … commit` takes out of their volume.
 
 use super::common::unanswered;
 use crate::host::BrickEntry;
@@ -63,11 +63,22 @@ pub struct BrickListing<'b> {
     brick: &'b Brick,
     after: Option<String>,
     until: Instant,
+    is_whole: bool,
 }
 
 impl<'b> BrickListing<'b> {
     pub fn of(brick: &'b Brick) -> BrickListing<'b> {
-        BrickListing { brick, after: Some(String::new()), until: Instant::now() + TIME_MAX }
+        BrickListing {
+            brick,
+            after: Some(String::new()),
+            until: Instant::now() + TIME_MAX,
+            is_whole: false,
+        }
+    }
+
+    /// Whether the last page has been returned.
+    pub fn is_whole(&self) -> bool {
+        self.is_whole
     }
 
     /// `None` after the last page, and where the rest cannot be listed, which is logged.
@@ -79,13 +90,14 @@ impl<'b> BrickListing<'b> {
         cx: &PlanContext<'_>,
     ) -> Result<Option<Vec<BrickEntry>>, Refusal> {
         let Some(after) = self.after.take() else { return Ok(None) };
-        let warn = |why: &str| tracing::warn!(brick = %self.brick.spec(), why, "not all files and folders of a brick that leaves were looked at");
+        let warn = |why: &str| tracing::warn!(brick = %self.brick.spec(), why, "not all files and folders of a brick were looked at");
         if Instant::now() >= self.until {
             warn("there are too many");
             return Ok(None);
         }
         match cx.ask(self.brick.node, ListEntries { path: self.brick.path.clone(), after }).await {
             Ok(page) => {
+                self.is_whole = page.last.is_none();
                 self.after = page.last;
                 Ok(Some(page.entries))
             }

@@ -5,6 +5,7 @@
 
 use super::absent_daemons::refuse_late_first_set;
 use super::common::{self, CommandArgs, shown_host};
+use super::compression::refuse_compression;
 use super::hosts::find_bricks;
 use super::missing_mounts::refuse_missing_mounts;
 use super::motion::{new_task, refuse_former_task, refuse_unfit_clients};
@@ -159,6 +160,9 @@ impl Operation for Defrag {
                     refuse_unfit_clients(cx, volume, "rebalance").await?;
                 }
                 self.check_start(volume)?;
+                if kind == TaskKind::Rebalance {
+                    refuse_compression(volume)?;
+                }
                 // The new process would take the place of that one in the middle of a file.
                 refuse_former_task(cx, volume).await?;
                 refuse_late_first_set(cx, volume).await?;

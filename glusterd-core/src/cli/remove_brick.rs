@@ -6,6 +6,7 @@ use super::absent_daemons::refuse_late_first_set;
 use super::common::{
     self, CommandArgs, PRE_VALIDATION, PoolStatus, STAGING, blamed, handler_volume,
 };
+use super::compression::refuse_compression;
 use super::corrupted_files::refuse_last_intact;
 use super::folder_attributes::refuse_lost_attributes;
 use super::hosts::find_bricks;

@@ -8,6 +8,7 @@
 
 use super::bricks::{PlacedBrick, WantedBricks};
 use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, blamed, handler_volume};
+use super::compression::refuse_compression;
 use super::corrupted_files::refuse_last_intact;
 use super::former_bricks::{
     refuse_arbiters_as_copies, refuse_former_files, refuse_former_fragments, refuse_left_links,
@@ -28,6 +29,10 @@ use crate::ops::{Access, Commit, JoiningBricks, Operation, PlanContext, RetireBr
 use crate::rpc::Dict;
 use crate::supervise::lost_disk;
 use async_trait::async_trait;
+
+/// Follows stock's refusal beside a session that runs. The new brick's worker has no changelog of the time before.
+const DELETIONS_STAY: &str = "\nFiles that are deleted or renamed until the session runs again may keep their names at the other site. Pause \
+    such writers meanwhile, or see 'Replicating to another site' in operators.md.";
 
 /// In a request whose new brick no administrator has chosen: it is refused on the system's file system, where stock's `force` allows it.
 pub const REFUSES_ROOT_DEVICE: &str = "refuses-root-device";
@@ -92,7 +97,10 @@ impl ReplaceBrick {
                 volume.name
             )));
         }
-        refuse_while_replicating(volume)?;
+        refuse_while_replicating(volume).map_err(|no| Refusal::staged(no.text + DELETIONS_STAY))?;
+        if volume.layout.leaf() > 1 {
+            refuse_compression(volume)?;
+        }
         let at = found.ok_or_else(|| {
             let (source, name) = (&self.source, &volume.name);
             Refusal::handler(format!("brick: {source} does not exist in volume: {name}"))

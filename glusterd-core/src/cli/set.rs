@@ -3,14 +3,19 @@
 //! What is legal and what changes is decided in `options`; here requests are read, graphs and
 //! nodes are brought in. Facts: glusterd-handler.c:1900-2010; glusterd-hooks.c:150-215 (v10.3).
 
+use super::brick_translators::refuse_other_translators;
 use super::common::{self, CommandArgs, STAGING, blamed};
+use super::compression::check_compression;
 use super::encryption::check_encryption;
 use super::exports::{EXPORT_STAYS, change_exports, end_left_export, ended_exports};
 use super::graphs::VolumeGraphs;
 use super::masters;
-use super::replication::refuse_deafness;
+use super::rehashed_files::refuse_rehashed_files;
+use super::replication::{refuse_deafness, refuse_unreadable_changelog};
 use super::shards::check_shards;
 use super::shared_process::check_shared_processes;
+use super::stale_attributes::refuse_stale_attributes;
+use super::unhealed::check_former_bricks;
 use crate::host::NODE_ARGUMENT;
 use crate::model::{Global, NodeId, Refusal};
 use crate::ops::{
@@ -107,8 +112,14 @@ impl Operation for SetVolume {
             None => stage_set(&pool, &set, &NodeFacts::default(), &graphs)?,
         }
         let change = apply_set(&pool, &set, &graphs)?;
+        check_compression(cx.view, &change)?;
+        refuse_other_translators(cx, &change)?;
+        refuse_unreadable_changelog(cx.view, &change)?;
         check_encryption(cx, &change).await?;
         check_shards(cx, &change).await?;
+        refuse_stale_attributes(cx, &change).await?;
+        refuse_rehashed_files(cx, &change).await?;
+        check_former_bricks(cx, &change).await?;
         check_shared_processes(cx, &change).await?;
         change_exports(cx, &change).await?;
         common::put_id(cx.view, volume, reply);

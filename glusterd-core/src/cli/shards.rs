@@ -3,7 +3,7 @@
 
 use super::last_copy::set_of;
 use crate::model::{Brick, Refusal, SHARDING, Volume};
-use crate::ops::{FindShard, PlanContext};
+use crate::ops::{FindShard, PlanContext, Responses};
 use crate::options::OptionChange;
 
 /// # Errors
@@ -18,9 +18,18 @@ pub async fn check_shards(cx: &PlanContext<'_>, change: &OptionChange) -> Result
     Ok(())
 }
 
-async fn refuse_with_shards(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
+/// Whether a brick says that it has some.
+pub async fn has_shards(cx: &PlanContext<'_>, volume: &Volume) -> bool {
+    find_shards(cx, volume).await.iter().any(|(_, it)| matches!(it, Ok(Some(_))))
+}
+
+async fn find_shards(cx: &PlanContext<'_>, volume: &Volume) -> Responses<Option<String>> {
     let ask = |brick: &Brick| (brick.node, FindShard { path: brick.path.clone() });
-    let answers = cx.ask_each(volume.bricks.iter().map(ask).collect()).await;
+    cx.ask_each(volume.bricks.iter().map(ask).collect()).await
+}
+
+async fn refuse_with_shards(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
+    let answers = find_shards(cx, volume).await;
     let has_shards = |at: &usize| matches!(answers[*at].1, Ok(Some(_)));
     // The copy that does answer may be a new one.
     let is_silent = |at: usize| {
@@ -37,7 +46,7 @@ async fn refuse_with_shards(cx: &PlanContext<'_>, volume: &Volume) -> Result<(),
     };
     Err(Refusal::staged(format!(
         "{found}. Without {SHARDING} clients would read large files cut short, and lose what they append. Copy the files to a \
-         volume without shards. To switch it off all the same: gluster volume reset {} {SHARDING} force",
+         volume without shards. To switch it off all the same, and not on again once files have changed: gluster volume reset {} {SHARDING} force",
         volume.name
     )))
 }

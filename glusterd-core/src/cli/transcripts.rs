@@ -249,8 +249,11 @@ impl Player {
     }
 }
 
-/// The node of the recordings: `/tmp` is a directory, `abc` is in the way of a trash directory.
+/// The node of the recordings: `/tmp` is a directory, `abc` is in the way of a trash directory, and the bricks are empty.
 fn respond(_: NodeId, request: &NodeRequest) -> NodeResponse {
+    if let NodeRequest::FindAnyFile(_) | NodeRequest::FindShard(_) = request {
+        return NodeResponse::Done;
+    }
     let NodeRequest::OptionFacts(asked) = request else {
         panic!("{request:?} is no question about options");
     };

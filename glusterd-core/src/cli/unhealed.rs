@@ -1,8 +1,10 @@
 //! Whether any copy of a volume is behind another one, by the bricks' own notes. It needs no process to run.
 
 use super::last_copy::set_of;
-use crate::model::{Kind, Volume};
+use super::stale_attributes::may_have_files;
+use crate::model::{Kind, Refusal, Status, Volume};
 use crate::ops::{FindUnhealed, PlanContext};
+use crate::options::{GRANULAR, OptionChange};
 
 /// A clause for a refusal that names a copy which lacks changes, or a brick that does not say. `None`: no brick has noted such a
 /// copy. One that `reset-brick` has stopped, or whose disk is not mounted, has no notes.
@@ -25,4 +27,37 @@ pub async fn why_unhealed(cx: &PlanContext<'_>, volume: &Volume) -> Option<Strin
             Some(format!("{host} does not say whether a copy lacks changes ({})", error.text()))
         }
     })
+}
+
+/// # Errors
+/// A copy is behind, or may be.
+pub async fn refuse_granular_healing(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
+    let Some(why) = why_unhealed(cx, volume).await else { return Ok(()) };
+    Err(Refusal::staged(format!(
+        "In volume {0} {why}. Granular healing would pass over names that changed before it was on. Wait until 'gluster \
+         volume heal {0} info' lists nothing.",
+        volume.name
+    )))
+}
+
+/// `volume set` takes the option before a volume's first start, when only former bricks can have files.
+///
+/// # Errors
+/// The change switches granular healing on over former bricks of which one is behind.
+pub async fn check_former_bricks(
+    cx: &PlanContext<'_>,
+    change: &OptionChange,
+) -> Result<(), Refusal> {
+    for after in change
+        .volumes
+        .iter()
+        .filter(|it| it.status == Status::Created && it.options.is_on(GRANULAR))
+    {
+        let was_off =
+            cx.view.volumes.get(&after.name).is_some_and(|it| !it.options.is_on(GRANULAR));
+        if was_off && may_have_files(cx, after).await {
+            refuse_granular_healing(cx, after).await?;
+        }
+    }
+    Ok(())
 }

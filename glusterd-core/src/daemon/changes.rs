@@ -13,7 +13,7 @@ use crate::mirror::{
 use crate::model::{
     Brick, FileState, Global, NodeId, OP_VERSION_MAX, Status, Volume, VolumeId, VolumeName,
 };
-use crate::options::is_bound_to_data;
+use crate::options::{is_bound_to_data, with_stale_attributes};
 use crate::store::{Edit, VersionedView, View, records};
 use coord_api::{Coordinator, CoordinatorExt, Key, ReadOpts, Result};
 use std::collections::{BTreeMap, BTreeSet};
@@ -360,7 +360,9 @@ pub(super) fn risks(files: &Volume, service: &Volume) -> String {
         };
         told.push(risk_line(Side::Service, &change(files, service)));
         // This node runs as its files say. Others may have used what only the service has switched on.
-        if service.options.value(key).is_some() && service.options.flag(key) != Some(false) {
+        let is_switched_on =
+            service.options.value(key).is_some() && service.options.flag(key) != Some(false);
+        if is_switched_on || with_stale_attributes(service).any(|it| it == key) {
             told.push(risk_line(Side::Files, &change(service, files)));
         }
     }

@@ -4,13 +4,20 @@
 
 use super::finding::{Finding, Severity, finding, of_volume};
 use crate::model::{Kind, Volume, VolumeSnapshot};
-use crate::options::lacking_protection;
+use crate::options::{COMPRESSION, lacking_protection};
 use crate::store::View;
 
 /// An option, whether its value is a risk, and what may come of it.
 type Risk = (&'static str, fn(&Volume, &str) -> bool, &'static str);
 
 const RISKS: &[Risk] = &[
+    (
+        COMPRESSION,
+        |volume, _| {
+            volume.options.is_on(COMPRESSION) && (volume.layout.leaf() > 1 || volume.is_moving())
+        },
+        "files that are healed or moved get corrupted. It can be reset once the volume is stopped",
+    ),
     (
         "cluster.quorum-type",
         |volume, value| volume.layout.kind == Kind::Replicate && value == "none",

@@ -17,6 +17,8 @@ use uuid::Uuid;
 pub const SHARDING: &str = "features.shard";
 /// An option of our own: files are moved as under stock's daemon, see [`Volume::suspends_lookup_optimize`].
 pub const OPTIMIZE_IN_REBALANCE: &str = "user.lookup-optimize-in-rebalance";
+/// An option of our own: bricks that run may be given other translators, since the administrator restarts them.
+pub const RESTART_BY_HAND: &str = "user.restart-bricks-by-hand";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize_repr, Deserialize_repr)]
 #[repr(u32)]

@@ -44,14 +44,14 @@ pub use get::{Values, all_of_pool, all_of_volume, one_of_pool, one_of_volume};
 pub use help::{help_text, help_xml};
 pub use map::OptionMap;
 pub use node::{TranslatorNode, check_nodes};
-pub use of_data::is_bound_to_data;
+pub use of_data::{COMPRESSION, is_bound_to_data, rehashed_names, with_stale_attributes};
 pub use of_process::process_options_apart;
 pub use opt::{Declared, Opt, Range, Reset, Rule, Scope, Value};
 pub use own::{MASTERS, OWN, PROMISED, is_own_key, master_names, rename_master};
 pub use pattern::fits as fits_pattern;
 pub use pool_keys::MAX_OP_VERSION;
 pub use protection::{keep_protection, lacking_protection};
-pub use reset::{FAMILY, ResetChange, ResetRequest, reset};
+pub use reset::{FAMILY, GRANULAR, ResetChange, ResetRequest, reset};
 pub use set::{Graphs, Needs, PoolOptions, Set, Target, stage_set};
 pub use starting::check_start;
 #[cfg(test)]

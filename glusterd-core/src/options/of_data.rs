@@ -1,12 +1,37 @@
 //! Options that cannot be set back by themselves: what the bricks hold, or how mounted clients reach it, depends on them.
 
+use crate::model::{SHARDING, Status, Volume, boolean};
+
+/// The option with which mounts and bricks compress what they send each other.
+pub const COMPRESSION: &str = "network.compression";
+const CTIME: &str = "features.ctime";
+const EXTRA_REGEX: &str = "cluster.extra-hash-regex";
+const RSYNC_REGEX: &str = "cluster.rsync-hash-regex";
+const LAYOUT_ATTRIBUTE: &str = "cluster.dht-xattr-name";
+const LOOKUP_OPTIMIZE: &str = "cluster.lookup-optimize";
+
 /// A key that ends with `*` stands for all that begin so.
 const KEYS: &[&str] = &[
     // Files are cut into shards, and found by these rules.
     "features.shard",
     "features.shard-block-size",
-    "cluster.extra-hash-regex",
-    "cluster.rsync-hash-regex",
+    EXTRA_REGEX,
+    RSYNC_REGEX,
+    LAYOUT_ATTRIBUTE,
+    // Files would get former times back.
+    CTIME,
+    // Archived files would read as empty.
+    "features.cloudsync*",
+    "features.s3plugin-*",
+    // Bricks that run would not follow.
+    COMPRESSION,
+    "features.acl",
+    "features.sdfs",
+    "features.tag-namespaces",
+    "debug.trace",
+    "debug.error-gen",
+    "debug.delay-gen",
+    "user.xlator.*",
     // What waits to be healed is noted in another way.
     "cluster.granular-entry-heal",
     // Bricks count, sign and log all changes; a gap is never made up for.
@@ -44,4 +69,131 @@ const KEYS: &[&str] = &[
 /// Whether a restore leaves this option of a volume, or of the pool, as it is, and a takeover asks before it gives a value up.
 pub fn is_bound_to_data(key: &str) -> bool {
     KEYS.iter().any(|it| it.strip_suffix('*').map_or(*it == key, |start| key.starts_with(start)))
+}
+
+/// Options that keep a file's size or times in an attribute. It is not updated while they are off, and believed afterwards.
+/// Facts: xlators/features/shard/src/shard.c:576, storage/posix/src/posix-metadata.c:666 (v10.3).
+const WITH_ATTRIBUTE: [&str; 2] = [SHARDING, CTIME];
+
+/// Those of the volume's options that were switched off, so that files may have outdated attributes of them.
+pub fn with_stale_attributes(volume: &Volume) -> impl Iterator<Item = &'static str> {
+    let is_stale =
+        |key: &&str| volume.options.flag(key) == Some(false) && volume.status != Status::Created;
+    WITH_ATTRIBUTE.into_iter().filter(is_stale)
+}
+
+fn may_be_spread(volume: &Volume) -> bool {
+    volume.status != Status::Created && volume.bricks.len() > volume.layout.leaf()
+}
+
+/// Extended regular expressions for the names that clients would look for on another set after the change, and nowhere else.
+/// Facts: xlators/cluster/dht/src/dht-shared.c:313, dht-common.c:3012 (v10.3).
+pub fn rehashed_names<'v>(before: &'v Volume, after: &'v Volume) -> Vec<&'v str> {
+    let asks_all_sets = after.options.flag(LOOKUP_OPTIMIZE) == Some(false)
+        && after
+            .options
+            .value("cluster.lookup-unhashed")
+            .is_none_or(|it| boolean(it) == Some(true));
+    if !may_be_spread(before) || asks_all_sets {
+        return Vec::new();
+    }
+    let values = |(key, default)| {
+        [before, after].map(|it| it.options.value(key).map_or(default, |it| it.trim_matches('"')))
+    };
+    let changed = [(EXTRA_REGEX, "none"), (RSYNC_REGEX, r"^\.(.+)\.[^.]+$")].map(values);
+    changed
+        .into_iter()
+        .filter(|[old, new]| old != new)
+        .flatten()
+        .filter(|it| *it != "none")
+        .collect()
+}
+
+/// Whether a reset of all options leaves this one, also with `force`. Stock's resets them all without a word.
+pub fn is_needed_by_files(volume: &Volume, key: &str) -> bool {
+    const CHANGELOG: &str = "changelog.changelog";
+    const DELETED_PATHS: &str = "changelog.capture-del-path";
+    let is_on = |key: &str| volume.options.is_on(key);
+    let has_regex = [EXTRA_REGEX, RSYNC_REGEX].iter().any(|it| volume.options.contains(it));
+    let is_needed = match key {
+        SHARDING | CTIME => with_stale_attributes(volume).any(|it| it == key),
+        EXTRA_REGEX | RSYNC_REGEX | LAYOUT_ATTRIBUTE => may_be_spread(volume),
+        LOOKUP_OPTIMIZE => may_be_spread(volume) && has_regex && !is_on(key),
+        // `glusterfind`, or a replication session that may be made again, does not notice a gap in the changelog that has ended
+        // while the brick was down (xlators/features/changelog/src/changelog.c:2280, v10.3).
+        CHANGELOG => is_on(key) && (is_on(DELETED_PATHS) || is_on("geo-replication.indexing")),
+        DELETED_PATHS | "storage.build-pgfid" => is_on(CHANGELOG) && is_on(DELETED_PATHS),
+        "features.worm"
+        | "features.worm-file-level"
+        | "features.worm-files-deletable"
+        | "features.retention-mode"
+        | "features.default-retention-period"
+        | "features.auto-commit-period" => {
+            is_on("features.worm") || is_on("features.worm-file-level")
+        }
+        COMPRESSION => is_on(key) && volume.is_started(),
+        _ => {
+            is_on("features.cloudsync")
+                && ["features.cloudsync", "features.s3plugin-"].iter().any(|it| key.starts_with(it))
+        }
+    };
+    is_needed && volume.status != Status::Created
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::supervise::sample;
+
+    /// Started, with two sets.
+    fn volume(options: &str) -> Volume {
+        let mut volume = sample::volume("v", &["/a", "/b"]);
+        volume.bricks.extend(volume.bricks.clone());
+        let pairs = options.split_whitespace().filter_map(|it| it.split_once('='));
+        pairs.for_each(|(key, value)| volume.options.set(key, value));
+        volume
+    }
+
+    #[test]
+    fn names_move_if_an_expression_changes_and_clients_ask_one_set() {
+        let check = |before, after, want: &[&str]| {
+            assert_eq!(rehashed_names(&volume(before), &volume(after)), want)
+        };
+        check("", "cluster.extra-hash-regex=a", &["a"]);
+        check("cluster.extra-hash-regex=a", "cluster.extra-hash-regex=b", &["a", "b"]);
+        check("cluster.extra-hash-regex=a", "cluster.extra-hash-regex=a k=1", &[]);
+        check("", "cluster.rsync-hash-regex=none", &[r"^\.(.+)\.[^.]+$"]);
+        check("", "cluster.extra-hash-regex=a cluster.lookup-optimize=off", &[]);
+        check(
+            "",
+            "cluster.extra-hash-regex=a cluster.lookup-optimize=off cluster.lookup-unhashed=auto",
+            &["a"],
+        );
+    }
+
+    #[test]
+    fn a_reset_leaves_what_files_need_and_nothing_else() {
+        let check = |options: &str, is_kept: bool| {
+            let mut volume = volume(options);
+            let keys =
+                Vec::from_iter(options.split(' ').filter_map(|it| Some(it.split_once('=')?.0)));
+            assert!(
+                keys.iter().all(|key| is_needed_by_files(&volume, key) == is_kept),
+                "{options}"
+            );
+            volume.status = Status::Created;
+            assert!(!keys.iter().any(|key| is_needed_by_files(&volume, key)), "{options}");
+        };
+        check("features.ctime=off features.shard=off cluster.dht-xattr-name=trusted.x", true);
+        check("features.worm-file-level=on features.retention-mode=enterprise", true);
+        check("cluster.extra-hash-regex=a cluster.lookup-optimize=off", true);
+        check("changelog.changelog=on changelog.capture-del-path=on storage.build-pgfid=on", true);
+        check(
+            "features.ctime=on cluster.lookup-optimize=off features.retention-mode=enterprise",
+            false,
+        );
+        check("features.cloudsync=on features.s3plugin-keyid=k network.compression=on", true);
+        check("features.cloudsync=off features.s3plugin-keyid=k network.compression=off", false);
+        check("changelog.changelog=on storage.build-pgfid=on", false);
+    }
 }

@@ -8,6 +8,7 @@ use super::apply::OptionChange;
 use super::creation::refresh_op_versions;
 use super::ganesha::{CACHE_INVALIDATION, EXPORTED};
 use super::lookup::suggestion;
+use super::of_data::is_needed_by_files;
 use super::opt::Reset;
 use super::own::PROMISED;
 use super::set::{PoolOptions, Target, scope};
@@ -16,9 +17,15 @@ use crate::model::{Kind, Refusal, SCHEDULE, SHARDING, Status, Transport, Volume}
 
 /// Nobody who puts options back to their defaults means to end snapshots, or to give the volume's room to others.
 const NO_TUNING: [&str; 2] = [SCHEDULE, PROMISED];
-const GRANULAR: &str = "cluster.granular-entry-heal";
+/// The option with which healing looks only at the names that bricks have noted.
+pub const GRANULAR: &str = "cluster.granular-entry-heal";
 /// The family of the addresses by which clients reach the bricks.
 pub const FAMILY: &str = "transport.address-family";
+
+const PROTECTED: &str =
+    "All unprotected fields were reset. To reset the protected fields, use 'force'.";
+/// The first words are stock's.
+const NEEDED: &str = "reset volume successful. Options that the files depend on were kept: 'gluster volume info' shows them, and each can be reset by its name.";
 
 /// A request of `volume reset`.
 #[derive(Clone, Copy, Debug)]
@@ -98,6 +105,8 @@ fn reset_volume(
                 .collect()
         }
     };
+    let (needed, keys): (Vec<_>, Vec<_>) =
+        keys.into_iter().partition(|it| key.is_none() && is_needed_by_files(volume, it));
     let (mut kept, mut removed) = (false, false);
     for key in &keys {
         match pool.map.find(key).map_or(Reset::Free, |opt| opt.reset) {
@@ -127,9 +136,7 @@ fn reset_volume(
     }
     refresh_op_versions(&mut after, pool.map);
     after.version += 1;
-    let note = kept.then_some(
-        "All unprotected fields were reset. To reset the protected fields, use 'force'.",
-    );
+    let note = kept.then_some(PROTECTED).or((!needed.is_empty()).then_some(NEEDED));
     Ok(ResetChange { change: OptionChange { volumes: vec![after], global: None }, note })
 }
 

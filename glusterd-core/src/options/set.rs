@@ -21,8 +21,8 @@ use super::rule::{RuleContext, check_rule, client_op_version, clients_understand
 use super::user_translator::user_translator;
 use super::value::check_value;
 use crate::model::{
-    Global, OP_VERSION_10, OPTIMIZE_IN_REBALANCE, Refusal, SCHEDULE, SHARED_STORAGE,
-    SnapshotSchedule, Status, Transport, Volume, VolumeName, boolean,
+    Global, OP_VERSION_10, OPTIMIZE_IN_REBALANCE, RESTART_BY_HAND, Refusal, SCHEDULE,
+    SHARED_STORAGE, SnapshotSchedule, Status, Transport, Volume, VolumeName, boolean,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -184,7 +184,7 @@ fn stage_pair(
         if key == SCHEDULE {
             SnapshotSchedule::parse(value)?;
         }
-        if key == OPTIMIZE_IN_REBALANCE && boolean(value).is_none() {
+        if [OPTIMIZE_IN_REBALANCE, RESTART_BY_HAND].contains(&key) && boolean(value).is_none() {
             return Err(format!("{key} takes on or off"));
         }
         // Stock's daemon takes it, and running bricks crash at one of the next changes.

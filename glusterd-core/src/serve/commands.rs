@@ -2,7 +2,9 @@
 
 use super::precondition::{VolumeTag, if_unchanged};
 use crate::cli::{CommandRow, ROWS, snapshot_form};
-use crate::model::{OPTIMIZE_IN_REBALANCE, Refusal, SCHEDULE, VolumeName, daemon_port};
+use crate::model::{
+    OPTIMIZE_IN_REBALANCE, RESTART_BY_HAND, Refusal, SCHEDULE, VolumeName, daemon_port,
+};
 use crate::ops::{Engine, Operation};
 use crate::options::user_translator;
 use crate::rpc::Dict;
@@ -145,7 +147,7 @@ impl GivenCommand {
     /// # Errors
     /// GlusterFS has no command for it.
     pub fn without_option(volume: &str, key: &str) -> Result<GivenCommand, Refusal> {
-        if [SCHEDULE, OPTIMIZE_IN_REBALANCE].contains(&key) {
+        if [SCHEDULE, OPTIMIZE_IN_REBALANCE, RESTART_BY_HAND].contains(&key) {
             return Ok(GivenCommand::with_option(volume, key, "off"));
         }
         if key.starts_with("user.") && user_translator(key).is_none() {

@@ -102,6 +102,11 @@ fn a_copy_that_is_behind_comes_back_under_its_former_id_alone() {
     field.must(1, &create("v", "1,2,3"));
     field.must(1, "volume set v performance.readdir-ahead off");
     field.must(1, "volume reset v performance.readdir-ahead");
+    refused(
+        &field,
+        "volume set v cluster.granular-entry-heal on",
+        "the copy on node3 lacks changes",
+    );
     assert!(!field.must(1, "volume info v").contains("granular-entry-heal"));
     field.must(1, "volume start v");
     field.until("it is healed", SETTLE, |field| {

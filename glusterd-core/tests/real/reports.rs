@@ -457,7 +457,7 @@ fn bricks_whose_files_would_have_one_name_are_refused() {
 }
 
 #[test]
-fn a_reset_leaves_shards_and_ipv6() {
+fn a_reset_leaves_shards_ipv6_and_the_changelog() {
     let sandbox = Sandbox::started(Kind::Ours);
     sandbox.must("volume create v node1:/srv/b/v force");
     sandbox.must("volume start v");
@@ -473,6 +473,14 @@ fn a_reset_leaves_shards_and_ipv6() {
     assert!(sandbox.gluster("volume reset v features.shard").err.contains("is protected"));
     assert_eq!(left("volume reset v force"), [false, true, false]);
     assert_eq!(left("volume reset v transport.address-family"), [false, false, false]);
+
+    // The options are those that `glusterfind create` sets.
+    sandbox.must("volume set v build-pgfid on changelog on capture-del-path on");
+    let is_logged = |command: &str| {
+        sandbox.must(command);
+        sandbox.gluster("volume info v").out.contains("changelog.changelog: on")
+    };
+    assert!(is_logged("volume reset v") && !is_logged("volume reset v changelog.changelog"));
 }
 
 /// GlusterFS's issue 321.
@@ -486,14 +494,20 @@ fn sharding_stays_on_while_files_have_shards() {
     field.must(1, "volume set v features.shard on");
     field.mount("v");
     assert_eq!(field.client.sh("head -c 10M /dev/zero > /mnt/m/large").exit, 0);
-    for spelling in ["features.shard off", "shard disable"] {
-        let refused = field.gluster(1, &format!("volume set v {spelling}"));
+    for command in ["set v features.shard off", "set v shard disable", "reset v force"] {
+        let refused = field.gluster(1, &format!("volume {command}"));
         assert!(refused.err.contains(":/srv/b/v has shards."), "{refused:?}");
     }
+    // Whoever has switched it off all the same can switch it on again at once.
+    for command in ["reset v features.shard force", "set v shard off", "set v shard on"] {
+        field.must(1, &format!("volume {command}"));
+    }
+    assert_eq!(field.client.sh("umount /mnt/m && mount -t glusterfs node1:/v /mnt/m").exit, 0);
     assert_eq!(field.client.sh("rm /mnt/m/large").exit, 0);
     let off = "volume set v features.shard off";
     field.until("the shards are gone", SETTLE, |field| field.gluster(1, off).exit == 0);
 
+    field.must(1, "volume reset v features.shard force");
     field.must(1, "volume set v features.shard on");
     let is_unknown = || {
         let refused = field.gluster(1, off);
@@ -505,6 +519,124 @@ fn sharding_stays_on_while_files_have_shards() {
     field.node(3).end("TERM");
     is_unknown();
     field.must(1, "volume reset v features.shard force");
+}
+
+/// What the script prints in a mount of `v` that has nothing in its caches.
+fn in_new_mount(field: &Field, script: &str) -> String {
+    let all =
+        format!("mount -t glusterfs node1:/v /mnt/m && (cd /mnt/m && {script}); umount /mnt/m");
+    let done = field.client.sh(&all);
+    assert_eq!(done.exit, 0, "{done:?}");
+    done.out
+}
+
+#[test]
+fn no_file_is_hidden_by_another_hash_nor_freed_from_retention() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    in_new_mount(&field, "mkdir d && for n in $(seq 20); do echo $n > d/f$n.tmp; done");
+    let are_found = || {
+        assert_eq!(
+            in_new_mount(&field, "for n in $(seq 20); do cat d/f$n.tmp; done | wc -l"),
+            "20\n"
+        )
+    };
+    field.must(1, "volume set v cluster.extra-hash-regex '(.+)[.]part$'");
+    let set = "volume set v cluster.extra-hash-regex '(.+)[.]tmp$'";
+    let refused = field.gluster(1, set);
+    are_found();
+    assert!(refused.err.contains(r#"there is "/d/f"#), "{refused:?}");
+
+    field.must(1, "volume set v cluster.lookup-optimize off");
+    field.must(1, set);
+    field.must(1, "volume rebalance v start");
+    field.until("it is through", SETTLE, |field| {
+        field.must(1, "volume rebalance v status").matches("completed").count() == 3
+    });
+    field.must(
+        1,
+        "volume set v cluster.lookup-optimize on worm-file-level on retention-mode enterprise",
+    );
+    in_new_mount(&field, "echo kept > w && chmod 444 w");
+    assert_ne!(field.gluster(1, "volume reset v cluster.extra-hash-regex").exit, 0);
+    field.must(1, "volume reset v force");
+    are_found();
+    assert_eq!(in_new_mount(&field, "rm -f w; cat w"), "kept\n");
+}
+
+/// With stock's daemon a change under running bricks, healing and a removal have each corrupted files.
+#[test]
+fn compression_corrupts_no_file() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node{1,2}:/srv/b/v force");
+    field.must(1, "volume create copies replica 3 node{1,2,3}:/srv/b/copies force");
+    field.must(1, "volume start v");
+    let refused = |command: &str, part: &str| {
+        let done = field.gluster(1, &format!("volume {command}"));
+        assert_eq!(in_new_mount(&field, "seq 50000 > f; sync f"), "");
+        assert_eq!(in_new_mount(&field, "seq 50000 | cmp - f 2>&1"), "", "{command}");
+        assert!(done.err.contains(part), "{command}: {done:?}");
+    };
+    refused("set v network.compression on", "First: gluster volume stop v");
+    for command in ["stop v", "set v network.compression on", "start v", "reset v force"] {
+        field.must(1, &format!("volume {command}"));
+    }
+    refused("reset v network.compression", "First: gluster volume stop v");
+    for command in [
+        "set copies network.compression on",
+        "rebalance v start force",
+        "remove-brick v node2:/srv/b/v start",
+        "add-brick v replica 2 node3:/srv/b/v{1,2} force",
+    ] {
+        refused(command, "corrupts the files that it heals or moves");
+    }
+}
+
+/// Under stock's daemon root makes files all the same after each of these options.
+#[test]
+fn no_option_keeps_a_running_brick_from_taking_later_ones() {
+    let sandbox = Sandbox::started(Kind::Ours);
+    sandbox.must("volume create v node1:/srv/b/v force");
+    sandbox.must("volume set v features.tag-namespaces on");
+    sandbox.must("volume start v");
+    let said = ["set v features.acl off", "set v delay-gen posix", "reset v"]
+        .map(|command| sandbox.gluster(&format!("volume {command}")).err);
+    assert_eq!(sandbox.sh("mount -t glusterfs node1:/v /mnt/m").exit, 0);
+    sandbox.must("volume set v server.root-squash on");
+    sandbox.until("root is squashed", SETTLE, |it| it.sh("mktemp -p /mnt/m").exit != 0);
+    assert!(said.iter().all(|it| it.contains("would get other translators")), "{said:?}");
+    // It is in the graph of clients alone.
+    sandbox.must("volume set v debug.trace client");
+    sandbox.must("volume set v user.restart-bricks-by-hand on");
+    sandbox.must("volume set v features.acl off");
+}
+
+/// The former build cut the file to its first line, and gave it the time of that.
+#[test]
+fn no_file_gets_its_former_size_or_time_back() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume set v features.shard on");
+    field.must(1, "volume start v");
+    let mounted = |script| in_new_mount(&field, script);
+    mounted("echo one > f && touch -d @1000 f");
+    field.must(1, "volume set v features.shard off features.ctime off");
+    mounted("echo two >> f");
+    let said = ["set v features.shard on", "set v ctime on", "reset v features.ctime"]
+        .map(|command| field.gluster(1, &format!("volume {command}")).err);
+    field.must(1, "volume reset v");
+    let is_whole = || assert_eq!(mounted("cat f; find f -mmin -10"), "one\ntwo\nf\n");
+    is_whole();
+    for (said, part) in said.iter().zip(["former sizes", "former times", "former times"]) {
+        assert!(said.contains(part), "{said}");
+    }
+
+    mounted("cp -p f copy && mv copy f");
+    field.must(1, "volume reset v features.ctime force");
+    field.must(1, "volume reset v features.shard force");
+    field.must(1, "volume set v features.shard on");
+    is_whole();
 }
 
 /// GlusterFS's issue 4095. Without time-outs a brick asks the quota daemon at every write.

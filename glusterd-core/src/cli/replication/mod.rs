@@ -18,7 +18,7 @@ pub use status_row::StatusRow;
 use super::common::{self, CommandArgs};
 use crate::model::{Brick, Refusal, ReplicationSession, SecondaryVolume, Volume, boolean};
 use crate::ops::{Operation, PlanContext};
-use crate::options::OptionMap;
+use crate::options::{OptionChange, OptionMap};
 use crate::rpc::Dict;
 use crate::store::View;
 use std::sync::Arc;
@@ -184,6 +184,33 @@ pub fn keep_hearing(before: &Volume, after: &mut Volume) {
             after.options.set(key, value);
         }
     }
+}
+
+/// Workers pass over changelogs in binary form, and look for those of former times in the brick alone.
+/// Facts: xlators/features/changelog/lib/src/gf-changelog-journal-handler.c:185, geo-replication/syncdaemon/primary.py:1584 (v10.3).
+///
+/// # Errors
+/// The change gives the changelog of a volume with a session such a form or another place.
+pub fn refuse_unreadable_changelog(view: &View, change: &OptionChange) -> Result<(), Refusal> {
+    for after in change.volumes.iter().filter(|it| !it.sessions.is_empty()) {
+        let Some(before) = view.volumes.get(&after.name) else { continue };
+        let is_moved =
+            after.options.contains(CHANGELOG_FOLDER) && !before.options.contains(CHANGELOG_FOLDER);
+        if is_moved || has_binary_changelog(after) && !has_binary_changelog(before) {
+            let key = if is_moved { CHANGELOG_FOLDER } else { ENCODING };
+            return Err(Refusal::staged(format!(
+                "{key} cannot be changed while geo-replication sessions exist: their workers would miss changes"
+            )));
+        }
+    }
+    Ok(())
+}
+
+const ENCODING: &str = "changelog.encoding";
+const CHANGELOG_FOLDER: &str = "changelog.changelog-dir";
+
+fn has_binary_changelog(volume: &Volume) -> bool {
+    volume.options.value(ENCODING) == Some("binary")
 }
 
 /// `pairs` as typed.

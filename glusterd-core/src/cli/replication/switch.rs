@@ -54,6 +54,11 @@ impl SwitchSession {
             let text = format!("Volume {primary} needs to be started before geo-replication start");
             return Err(Refusal::staged(text));
         }
+        if super::has_binary_changelog(volume) {
+            return Err(Refusal::staged(format!(
+                "Workers would pass over changelogs in binary form. First: gluster volume reset {primary} changelog.encoding"
+            )));
+        }
         if state.is_active() && !self.force {
             return Err(Refusal::staged(format!(
                 "geo-replication session between {primary} & {secondary} already started"

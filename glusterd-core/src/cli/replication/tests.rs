@@ -207,3 +207,23 @@ fn sets_keep_their_numbers_while_workers_lock_by_them() {
     let is_refused = |positions: &[usize]| refuse_renumbered_locks(&volume, positions).is_err();
     assert!(is_refused(&[0]) && is_refused(&[1]) && !is_refused(&[1, 2]));
 }
+
+#[test]
+fn a_changelog_stays_as_workers_read_it() {
+    let is_refused = |has_session: bool, key: &str, value: &str| {
+        let mut volume = sample::volume("v", &["/b"]);
+        volume.sessions.extend(has_session.then(|| sample::session("h::s")));
+        let view = sample::view(vec![volume.clone()]);
+        volume.options.set(key, value);
+        let change = crate::options::OptionChange { volumes: vec![volume], global: None };
+        super::refuse_unreadable_changelog(&view, &change).is_err()
+    };
+    assert!(
+        is_refused(true, "changelog.encoding", "binary")
+            && is_refused(true, "changelog.changelog-dir", "/x")
+    );
+    assert!(
+        !is_refused(true, "changelog.encoding", "ascii")
+            && !is_refused(false, "changelog.encoding", "binary")
+    );
+}

@@ -54,6 +54,23 @@ const SHAPES: [(&str, usize); 8] = [
 const LEFT_OUT: &[&str] = &[
     // Makes a daemon's own mounts and bricks fail at random, and with them quota and heal commands.
     "debug.error-gen",
+    // Bricks that run are given no other translators (docs/differences.md).
+    "debug.delay-gen",
+    "debug.trace",
+    "features.acl",
+    "features.sdfs",
+    "features.tag-namespaces",
+    "network.compression",
+    // A reset of all options leaves them.
+    "cluster.dht-xattr-name",
+    "cluster.extra-hash-regex",
+    "cluster.rsync-hash-regex",
+    "changelog.capture-del-path",
+    "features.cloudsync",
+    "features.ctime",
+    "features.shard",
+    "features.worm",
+    "features.worm-file-level",
 ];
 
 fn is_left_out(opt: &Opt) -> bool {
@@ -262,8 +279,6 @@ const WORDS: &[(&str, &[&str])] = &[
     ("client.ssl", SWITCH),
     ("client.tcp-user-timeout", NUMBERS),
     ("config.transport", &["tcp", "rdma", "tcp,rdma", "udp"]),
-    ("debug.delay-gen", &["posix", "client", "off", "text"]),
-    ("debug.trace", &["posix", "client", "io-stats", "off", "text"]),
     ("server.keepalive-count", NUMBERS),
     ("server.keepalive-interval", NUMBERS),
     ("server.keepalive-time", NUMBERS),

@@ -1,0 +1,66 @@
+//! Whether an expression may change by which the names of files are hashed. Files that it matches would be listed and not be found, and
+//! a writer would make a second one of the name. Stock's daemon does not ask.
+
+use super::leaving_sets::{BrickListing, reachable};
+use crate::model::{Refusal, Volume};
+use crate::ops::PlanContext;
+use crate::options::{OptionChange, rehashed_names};
+use futures_util::future::try_join_all;
+use percent_encoding::percent_decode_str;
+use regex_lite::Regex;
+
+/// Lists one brick of each set, for ten seconds at most.
+///
+/// # Errors
+/// The change gives a file another hash, or not all files could be looked at.
+pub async fn refuse_rehashed_files(
+    cx: &PlanContext<'_>,
+    change: &OptionChange,
+) -> Result<(), Refusal> {
+    for after in &change.volumes {
+        let Some(before) = cx.view.volumes.get(&after.name) else { continue };
+        let expressions = Vec::from_iter(rehashed_names(before, after).into_iter().map(compile));
+        if expressions.is_empty() {
+            continue;
+        }
+        let sets = 0..before.bricks.len() / before.layout.leaf();
+        let looked = try_join_all(sets.map(|set| look_at(cx, before, set, &expressions))).await;
+        looked.map_err(|found| refusal(before, &found))?;
+    }
+    Ok(())
+}
+
+/// The reader of volfiles takes one of two backslashes away. `None`: a form that the C library may know; any name may match it.
+fn compile(expression: &str) -> Option<Regex> {
+    Regex::new(&expression.replace(r"\\", r"\")).ok()
+}
+
+/// The error says what was found.
+async fn look_at(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    set: usize,
+    expressions: &[Option<Regex>],
+) -> Result<(), String> {
+    const UNKNOWN: &str = "not all files could be looked at";
+    let mut listing = BrickListing::of(reachable(cx, volume, set).first().ok_or(UNKNOWN)?);
+    while let Some(entries) = listing.next_page(cx).await.map_err(|_| UNKNOWN)? {
+        for file in entries.iter().filter(|it| it.folder.is_none()) {
+            let name = percent_decode_str(file.path.rsplit('/').next().unwrap_or_default())
+                .decode_utf8_lossy();
+            if expressions.iter().any(|it| it.as_ref().is_none_or(|it| it.is_match(&name))) {
+                return Err(format!("there is \"/{}\"", file.shown_path()));
+            }
+        }
+    }
+    listing.is_whole().then_some(()).ok_or_else(|| UNKNOWN.to_owned())
+}
+
+fn refusal(volume: &Volume, found: &str) -> Refusal {
+    Refusal::staged(format!(
+        "Clients would not find files any more whose names match the former or the new expression, and {found}. Set \
+         cluster.lookup-optimize off and cluster.lookup-unhashed on. Then set the expression ('none' for no expression), and run 'gluster \
+         volume rebalance {} start'. When that has completed, cluster.lookup-optimize may be on again.",
+        volume.name
+    ))
+}
