@@ -44,6 +44,20 @@ pub fn check_compression(view: &View, change: &OptionChange) -> Result<(), Refus
     Ok(())
 }
 
+/// For a start of the volume without `force`.
+///
+/// # Errors
+/// It has compression, with which this release corrupts what is written.
+pub fn refuse_compressed_writes(view: &View, volume: &Volume) -> Result<(), Refusal> {
+    if !(volume.options.is_on(COMPRESSION) && view.release.corrupts_compressed_writes()) {
+        return Ok(());
+    }
+    Err(Refusal::staged(format!(
+        "With {COMPRESSION} this release of GlusterFS corrupts files that are written. First: gluster volume reset {} {COMPRESSION}",
+        volume.name
+    )))
+}
+
 /// For a command after which files are healed or moved.
 ///
 /// # Errors

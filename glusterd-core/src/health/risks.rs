@@ -13,10 +13,8 @@ type Risk = (&'static str, fn(&Volume, &str) -> bool, &'static str);
 const RISKS: &[Risk] = &[
     (
         COMPRESSION,
-        |volume, _| {
-            volume.options.is_on(COMPRESSION) && (volume.layout.leaf() > 1 || volume.is_moving())
-        },
-        "files that are healed or moved get corrupted. It can be reset once the volume is stopped",
+        |_, value| crate::model::boolean(value) == Some(true),
+        "files that are healed or moved get corrupted, and on GlusterFS 11 also those that are written. It can be reset once the volume is stopped",
     ),
     (
         "cluster.quorum-type",

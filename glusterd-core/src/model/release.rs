@@ -79,6 +79,11 @@ impl Release {
         self.major >= 11
     }
 
+    /// Whether bricks store wrong contents of what mounts write with `network.compression`. Seen on 11.1, and not on 10.3.
+    pub fn corrupts_compressed_writes(self) -> bool {
+        self.major >= 11
+    }
+
     /// The highest op-version of a pool in which its programs can take part. 11.0 says the one of 10.
     pub fn op_version_max(self) -> u32 {
         match (self.major, self.minor) {

@@ -579,9 +579,17 @@ fn compression_corrupts_no_file() {
         assert!(done.err.contains(part), "{command}: {done:?}");
     };
     refused("set v network.compression on", "First: gluster volume stop v");
-    for command in ["stop v", "set v network.compression on", "start v", "reset v force"] {
-        field.must(1, &format!("volume {command}"));
+    field.must(1, "volume stop v");
+    field.must(1, "volume set v network.compression on");
+    field.until("it is named", SETTLE, |field| {
+        field.node(1).sh("glusterd health").out.contains("get corrupted")
+    });
+    let started = field.gluster(1, "volume start v");
+    if !field.must(1, "--version").starts_with("glusterfs 10.") {
+        return assert!(started.err.contains("corrupts files that are written"), "{started:?}");
     }
+    assert_eq!(started.exit, 0, "{started:?}");
+    field.must(1, "volume reset v force");
     refused("reset v network.compression", "First: gluster volume stop v");
     for command in [
         "set copies network.compression on",
