@@ -54,7 +54,7 @@ pub async fn healed_copy<'v>(
         }
         return Ok(Some(brick));
     }
-    tracing::warn!(volume = %volume.name, "a set that leaves has no healed brick that can be read, and is not looked at");
+    tracing::warn!(volume = %volume.name, "a set has no healed brick that can be read, and is not looked at");
     none_found
 }
 

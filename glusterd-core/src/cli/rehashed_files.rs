@@ -1,7 +1,7 @@
 //! Whether an expression may change by which the names of files are hashed. Files that it matches would be listed and not be found, and
 //! a writer would make a second one of the name. Stock's daemon does not ask.
 
-use super::leaving_sets::{BrickListing, reachable};
+use super::leaving_sets::{BrickListing, healed_copy, reachable};
 use crate::model::{Refusal, Volume};
 use crate::ops::PlanContext;
 use crate::options::{OptionChange, rehashed_names};
@@ -9,7 +9,7 @@ use futures_util::future::try_join_all;
 use percent_encoding::percent_decode_str;
 use regex_lite::Regex;
 
-/// Lists one brick of each set, for ten seconds at most.
+/// Lists one healed brick of each set, for ten seconds at most.
 ///
 /// # Errors
 /// The change gives a file another hash, or not all files could be looked at.
@@ -43,7 +43,8 @@ async fn look_at(
     expressions: &[Option<Regex>],
 ) -> Result<(), String> {
     const UNKNOWN: &str = "not all files could be looked at";
-    let mut listing = BrickListing::of(reachable(cx, volume, set).first().ok_or(UNKNOWN)?);
+    let healed = healed_copy(cx, volume, &reachable(cx, volume, set)).await;
+    let mut listing = BrickListing::of(healed.ok().flatten().ok_or(UNKNOWN)?);
     while let Some(entries) = listing.next_page(cx).await.map_err(|_| UNKNOWN)? {
         for file in entries.iter().filter(|it| it.folder.is_none()) {
             let name = percent_decode_str(file.path.rsplit('/').next().unwrap_or_default())

@@ -14,6 +14,7 @@ use super::set::{commit, lifts_quorum, pool, target};
 use super::shards::check_shards;
 use super::shared_process::check_shared_processes;
 use super::stale_attributes::refuse_stale_attributes;
+use super::unhealed::check_former_bricks;
 use crate::model::Refusal;
 use crate::ops::{Access, CommandHooks, Commit, Operation, PlanContext};
 use crate::options::{Graphs, OptionChange, ResetRequest, Target, reset};
@@ -77,6 +78,7 @@ impl Operation for ResetVolume {
             refuse_stale_attributes(cx, &reset.change).await?;
             refuse_rehashed_files(cx, &reset.change).await?;
         }
+        check_former_bricks(cx, &reset.change).await?;
         check_encryption(cx, &reset.change).await?;
         check_shared_processes(cx, &reset.change).await?;
         // As in stock, a reset stands whatever NFS-Ganesha says; but the administrator hears of it.

@@ -33,14 +33,20 @@ pub async fn why_unhealed(cx: &PlanContext<'_>, volume: &Volume) -> Option<Strin
 /// A copy is behind, or may be.
 pub async fn refuse_granular_healing(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
     let Some(why) = why_unhealed(cx, volume).await else { return Ok(()) };
+    let name = &volume.name;
+    let way = match volume.status {
+        Status::Created => format!(
+            "Start the volume, and give 'gluster volume heal {name} granular-entry-heal enable' when"
+        ),
+        _ => "Wait until".to_owned(),
+    };
     Err(Refusal::staged(format!(
-        "In volume {0} {why}. Granular healing would pass over names that changed before it was on. Wait until 'gluster \
-         volume heal {0} info' lists nothing.",
-        volume.name
+        "In volume {name} {why}. Granular healing would pass over names that changed before it was on. {way} 'gluster volume heal \
+         {name} info' lists nothing."
     )))
 }
 
-/// `volume set` takes the option before a volume's first start, when only former bricks can have files.
+/// `volume set` takes the option, and a reset puts it back, before a volume's first start, when only former bricks can have files.
 ///
 /// # Errors
 /// The change switches granular healing on over former bricks of which one is behind.

@@ -194,8 +194,8 @@ pub fn keep_hearing(before: &Volume, after: &mut Volume) {
 pub fn refuse_unreadable_changelog(view: &View, change: &OptionChange) -> Result<(), Refusal> {
     for after in change.volumes.iter().filter(|it| !it.sessions.is_empty()) {
         let Some(before) = view.volumes.get(&after.name) else { continue };
-        let is_moved =
-            after.options.contains(CHANGELOG_FOLDER) && !before.options.contains(CHANGELOG_FOLDER);
+        let folder = after.options.value(CHANGELOG_FOLDER);
+        let is_moved = folder.is_some() && folder != before.options.value(CHANGELOG_FOLDER);
         if is_moved || has_binary_changelog(after) && !has_binary_changelog(before) {
             let key = if is_moved { CHANGELOG_FOLDER } else { ENCODING };
             return Err(Refusal::staged(format!(
