@@ -20,8 +20,9 @@ pub fn refuse_other_translators(
         let graph = graph(volume, Spec::Brick(0), &facts(cx)).ok()?;
         Some(Vec::from_iter(graph.nodes().iter().map(|it| it.name.clone())))
     };
-    for after in change.volumes.iter().filter(|it| it.is_started()) {
-        let Some(before) = cx.view.volumes.get(&after.name) else { continue };
+    for (before, after) in
+        change.before_and_after(&cx.view.volumes).filter(|(_, it)| it.is_started())
+    {
         let is_allowed =
             before.options.is_on(RESTART_BY_HAND) || after.options.is_on(RESTART_BY_HAND);
         if !is_allowed && translators(before).is_some_and(|it| Some(it) != translators(after)) {

@@ -10,11 +10,11 @@ use crate::store::View;
 /// # Errors
 /// The change switches compression on or off under bricks that run, or on for a volume that heals or moves files.
 pub fn check_compression(view: &View, change: &OptionChange) -> Result<(), Refusal> {
-    for after in &change.volumes {
+    for (before, after) in change.before_and_after(&view.volumes) {
         let is_on = after.options.is_on(COMPRESSION);
-        let before =
-            view.volumes.get(&after.name).filter(|it| it.options.is_on(COMPRESSION) != is_on);
-        let Some(before) = before else { continue };
+        if before.options.is_on(COMPRESSION) == is_on {
+            continue;
+        }
         if is_on && (before.layout.leaf() > 1 || before.is_moving()) {
             return Err(Refusal::staged(format!(
                 "With {COMPRESSION} GlusterFS corrupts the files that it heals or moves. It is only for volumes without copies or \

@@ -17,8 +17,7 @@ pub async fn refuse_rehashed_files(
     cx: &PlanContext<'_>,
     change: &OptionChange,
 ) -> Result<(), Refusal> {
-    for after in &change.volumes {
-        let Some(before) = cx.view.volumes.get(&after.name) else { continue };
+    for (before, after) in change.before_and_after(&cx.view.volumes) {
         let expressions = Vec::from_iter(rehashed_names(before, after).into_iter().map(compile));
         if expressions.is_empty() {
             continue;

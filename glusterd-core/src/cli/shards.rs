@@ -9,9 +9,8 @@ use crate::options::OptionChange;
 /// # Errors
 /// The change switches sharding off on a volume that has shards, or may have some.
 pub async fn check_shards(cx: &PlanContext<'_>, change: &OptionChange) -> Result<(), Refusal> {
-    for after in change.volumes.iter().filter(|volume| !volume.options.is_on(SHARDING)) {
-        let before = cx.view.volumes.get(&after.name);
-        if let Some(before) = before.filter(|volume| volume.options.is_on(SHARDING)) {
+    for (before, after) in change.before_and_after(&cx.view.volumes) {
+        if before.options.is_on(SHARDING) && !after.options.is_on(SHARDING) {
             refuse_with_shards(cx, before).await?;
         }
     }

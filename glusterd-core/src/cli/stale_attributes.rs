@@ -11,8 +11,7 @@ pub async fn refuse_stale_attributes(
     cx: &PlanContext<'_>,
     change: &OptionChange,
 ) -> Result<(), Refusal> {
-    for after in &change.volumes {
-        let Some(before) = cx.view.volumes.get(&after.name) else { continue };
+    for (before, after) in change.before_and_after(&cx.view.volumes) {
         for key in
             with_stale_attributes(before).filter(|key| after.options.flag(key) != Some(false))
         {

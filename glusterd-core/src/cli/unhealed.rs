@@ -54,14 +54,9 @@ pub async fn check_former_bricks(
     cx: &PlanContext<'_>,
     change: &OptionChange,
 ) -> Result<(), Refusal> {
-    for after in change
-        .volumes
-        .iter()
-        .filter(|it| it.status == Status::Created && it.options.is_on(GRANULAR))
-    {
-        let was_off =
-            cx.view.volumes.get(&after.name).is_some_and(|it| !it.options.is_on(GRANULAR));
-        if was_off && may_have_files(cx, after).await {
+    for (before, after) in change.before_and_after(&cx.view.volumes) {
+        let is_switched_on = after.options.is_on(GRANULAR) && !before.options.is_on(GRANULAR);
+        if after.status == Status::Created && is_switched_on && may_have_files(cx, after).await {
             refuse_granular_healing(cx, after).await?;
         }
     }

@@ -12,7 +12,9 @@ use super::number;
 use super::opt::{Opt, Scope};
 use super::set::{Graphs, PoolOptions, Set, Target};
 use super::sweep::{fit_one_change, raise};
-use crate::model::{Global, Refusal, SweepChange, Transport, Volume, boolean};
+use crate::model::{Global, Refusal, SweepChange, Transport, Volume, VolumeName, boolean};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 const COMMIT_FAILED: &str =
     "Commit failed on localhost. Please check the log file for more details.";
@@ -23,6 +25,16 @@ pub struct OptionChange {
     /// With their versions counted up.
     pub volumes: Vec<Volume>,
     pub global: Option<Global>,
+}
+
+impl OptionChange {
+    /// Each volume that changes: as it is among `present`, and as it will be.
+    pub fn before_and_after<'a>(
+        &'a self,
+        present: &'a BTreeMap<VolumeName, Arc<Volume>>,
+    ) -> impl Iterator<Item = (&'a Volume, &'a Volume)> {
+        self.volumes.iter().filter_map(|after| Some((&**present.get(&after.name)?, after)))
+    }
 }
 
 /// What a staged request makes true.

@@ -192,8 +192,9 @@ pub fn keep_hearing(before: &Volume, after: &mut Volume) {
 /// # Errors
 /// The change gives the changelog of a volume with a session such a form or another place.
 pub fn refuse_unreadable_changelog(view: &View, change: &OptionChange) -> Result<(), Refusal> {
-    for after in change.volumes.iter().filter(|it| !it.sessions.is_empty()) {
-        let Some(before) = view.volumes.get(&after.name) else { continue };
+    for (before, after) in
+        change.before_and_after(&view.volumes).filter(|(_, it)| !it.sessions.is_empty())
+    {
         let folder = after.options.value(CHANGELOG_FOLDER);
         let is_moved = folder.is_some() && folder != before.options.value(CHANGELOG_FOLDER);
         if is_moved || has_binary_changelog(after) && !has_binary_changelog(before) {
