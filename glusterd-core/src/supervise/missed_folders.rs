@@ -62,7 +62,7 @@ fn connection(line: &str) -> Option<(&str, NaiveDateTime)> {
 }
 
 impl Supervisor {
-    /// Of the volume's last rebalance process on this node. Where its log does not tell, the daemon's log says so.
+    /// Of the volume's last rebalance process on this node. If its start cannot be found in its log, the daemon's log says so.
     pub async fn may_have_missed_folders(&self, volume: &Volume) -> bool {
         let log = self.host.dirs().rebalance_log(&volume.name);
         match from_last_start(&*self.host, &log).await {
