@@ -6,7 +6,7 @@
 
 use crate::model::{Kind, Volume, daemon_port};
 use crate::ops::PlanContext;
-use crate::options::{Graphs, OptionMap, check_nodes, check_start};
+use crate::options::{Graphs, OptionMap, check_nodes, start_faults};
 use crate::volgen::{Facts, Spec, VolgenError, Wire, graph, specs, trial};
 
 pub struct VolumeGraphs<'a> {
@@ -40,7 +40,25 @@ impl<'a> VolumeGraphs<'a> {
     /// # Errors
     /// The text of the translator that would refuse to start.
     pub fn try_kind(&self, after: &Volume) -> Result<(), String> {
-        clients(after).try_for_each(|spec| self.try_one(after, &[], spec))
+        clients(after).try_for_each(|spec| {
+            let graph = graph(after, spec, &self.facts).map_err(shown)?;
+            check_nodes(self.map(), graph.nodes())?;
+            start_faults(graph.nodes()).into_iter().next().map_or(Ok(()), Err)
+        })
+    }
+
+    /// Why processes of the volume would not start if each of its options were written to their graphs.
+    fn start_faults(&self, volume: &Volume) -> Vec<String> {
+        let options = Vec::from_iter(volume.options.iter().rev());
+        let of_graph = |spec| match trial(volume, &options, spec, &self.facts) {
+            Ok(graph) => {
+                let invalid = check_nodes(self.map(), graph.nodes()).err();
+                invalid.into_iter().chain(start_faults(graph.nodes())).collect()
+            }
+            Err(error) => vec![shown(error)],
+        };
+        // Options reach every brick alike.
+        std::iter::once(Spec::Brick(0)).chain(clients(volume)).flat_map(of_graph).collect()
     }
 
     fn try_one(&self, volume: &Volume, more: &[(&str, &str)], spec: Spec) -> Result<(), String> {
@@ -69,16 +87,10 @@ impl Graphs for VolumeGraphs<'_> {
     }
 
     fn will_start(&self, before: &Volume, after: &Volume) -> Result<(), String> {
-        let starts = |volume: &Volume| {
-            // Options reach every brick alike.
-            let mut specs = std::iter::once(Spec::Brick(0)).chain(clients(volume));
-            specs.try_for_each(|spec| {
-                let graph = graph(volume, spec, &self.facts).map_err(shown)?;
-                check_nodes(self.map(), graph.nodes()).and_then(|()| check_start(graph.nodes()))
-            })
-        };
-        // What is wrong already must not keep anybody from mending it step by step.
-        starts(after).or_else(|text| if starts(before).is_ok() { Err(text) } else { Ok(()) })
+        let faults = self.start_faults(after);
+        // What is wrong already must not keep anybody from mending it step by step, nor hide what else is wrong.
+        let known = if faults.is_empty() { Vec::new() } else { self.start_faults(before) };
+        faults.into_iter().find(|fault| !known.contains(fault)).map_or(Ok(()), Err)
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod brick;
 mod client_quorum;
+mod file_operations;
 mod file_state;
 mod latin1;
 mod layout;
@@ -26,7 +27,10 @@ mod task;
 mod volume;
 mod word;
 
-pub use brick::{BTRFS_MOUNTS, Brick, BrickRef, BrickSpec, SNAPSHOT_MOUNTS, overlaps};
+pub use brick::{
+    BTRFS_MOUNTS, Brick, BrickRef, BrickSpec, SNAPSHOT_MOUNTS, overlaps,
+};
+pub use file_operations::FILE_OPERATIONS;
 pub use file_state::FileState;
 pub use latin1::utf8_or_latin1;
 pub use layout::{Kind, Layout};

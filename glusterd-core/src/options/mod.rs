@@ -5,6 +5,7 @@
 
 mod address;
 mod apply;
+mod conversions;
 mod creation;
 mod facts;
 mod feature;
@@ -36,6 +37,7 @@ mod value;
 
 pub use address::{admits, admits_to_directory, directory_host_names};
 pub use apply::{OptionChange, apply_set, switch_ganesha};
+pub use conversions::check_conversion;
 pub use creation::{refresh_op_versions, set_client_threads, set_creation_defaults};
 pub use facts::{NodeFacts, OldClient};
 pub use feature::{disable_bitrot, disable_quota, enable_bitrot, enable_inode_quota, enable_quota};
@@ -53,7 +55,7 @@ pub use pool_keys::MAX_OP_VERSION;
 pub use protection::{keep_protection, lacking_protection};
 pub use reset::{FAMILY, GRANULAR, ResetChange, ResetRequest, reset};
 pub use set::{Graphs, Needs, PoolOptions, Set, Target, stage_set};
-pub use starting::check_start;
+pub use starting::{start_faults, unfit_choices};
 #[cfg(test)]
 pub use sweep::RECORDS_MAX;
 pub use sweep::{fit_one_change, take_in};

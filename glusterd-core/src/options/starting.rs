@@ -1,10 +1,11 @@
-//! What translators refuse as they start although each value alone is legal.
+//! What translators refuse as they start although the table of options takes each value.
 //!
 //! Pure. Stock takes such values, and the mounts and self-heal daemons that start next fail. A check is a
 //! row of `CHECKS` and speaks in the translator's own words.
 //!
 //! Facts: `init` of the translators, as the running programs answer (v10.3).
 
+use super::conversions::check_conversion;
 use super::node::TranslatorNode;
 use super::number;
 use super::rule::unless;
@@ -21,26 +22,43 @@ const CHECKS: &[(&str, NodeCheck)] = &[
     ("performance/write-behind", aggregate_size),
 ];
 
-/// Whether every translator of a finished graph would start.
-///
-/// # Errors
-/// The text of the first one that would not.
-pub fn check_start(nodes: &[TranslatorNode]) -> Result<(), String> {
-    nodes.iter().try_for_each(|node| {
-        readable(node)?;
-        let mut checks = CHECKS.iter().filter(|(xlator, _)| *xlator == node.kind);
-        checks.try_for_each(|(_, check)| check(node, nodes))
-    })
+/// Options that choose among a translator's subvolumes: key, type of the translator, its name for the option, and the check.
+const CHOICES: &[(&str, &str, &str, NodeCheck)] = &[
+    ("cluster.read-subvolume", "cluster/replicate", "read-subvolume", read_name),
+    ("cluster.read-subvolume-index", "cluster/replicate", "read-subvolume-index", read_index),
+    ("cluster.switch-pattern", "cluster/switch", "pattern.switch.case", switch_pattern),
+];
+
+/// Why translators of a finished graph would not start; nothing if all would.
+pub fn start_faults(nodes: &[TranslatorNode]) -> Vec<String> {
+    let mut faults = Vec::new();
+    for node in nodes {
+        let values = node.options.iter().map(|(key, value)| {
+            readable(key, value)?;
+            check_conversion(&node.kind, key, value)
+                .map_err(|expected| format!("option {key} {value}: expected {expected}"))
+        });
+        let checks = CHECKS.iter().filter(|(xlator, _)| *xlator == node.kind);
+        let checks = checks.map(|(_, check)| check(node, nodes));
+        faults.extend(values.chain(checks).filter_map(Result::err));
+    }
+    faults
+}
+
+/// The options that choose a subvolume which their translator lacks: the place of the node, the key, and the node's name for it.
+pub fn unfit_choices(nodes: &[TranslatorNode]) -> Vec<(usize, &'static str, &'static str)> {
+    let of_node = |(at, node): (usize, &TranslatorNode)| {
+        let unfit = CHOICES.iter().filter(|it| it.1 == node.kind && it.3(node, nodes).is_err());
+        Vec::from_iter(unfit.map(|&(key, _, option, _)| (at, key, option)))
+    };
+    nodes.iter().enumerate().flat_map(of_node).collect()
 }
 
 /// A value that is neither one word nor quoted makes the volfile unreadable, for whoever starts next.
-fn readable(node: &TranslatorNode) -> Result<(), String> {
-    match node.options.iter().find(|(_, value)| !is_volfile_word(value) && !is_quoted(value)) {
-        Some((key, value)) => {
-            Err(format!("option {key}: volume files cannot hold the value '{value}'"))
-        }
-        None => Ok(()),
-    }
+fn readable(key: &str, value: &str) -> Result<(), String> {
+    unless(is_volfile_word(value) || is_quoted(value), || {
+        format!("option {key}: volume files cannot hold the value '{value}'")
+    })
 }
 
 /// Whether it is one line in `"`, in which `\` takes the next character as it is. So a regular expression gets into a volfile.
@@ -61,6 +79,15 @@ fn size(node: &TranslatorNode, option: &str, default: u64) -> u64 {
     node.options.value(option).and_then(number::size).unwrap_or(default)
 }
 
+fn has_child(node: &TranslatorNode, nodes: &[TranslatorNode], name: &str) -> bool {
+    node.children.iter().any(|at| nodes[*at].name == name)
+}
+
+fn read_name(node: &TranslatorNode, nodes: &[TranslatorNode]) -> Result<(), String> {
+    let Some(name) = node.options.value("read-subvolume") else { return Ok(()) };
+    unless(has_child(node, nodes, name), || format!("{name} not a subvolume"))
+}
+
 fn read_index(node: &TranslatorNode, _: &[TranslatorNode]) -> Result<(), String> {
     let index = node.options.value("read-subvolume-index").and_then(number::integer);
     match index {
@@ -74,7 +101,7 @@ fn read_index(node: &TranslatorNode, _: &[TranslatorNode]) -> Result<(), String>
 /// `PATTERN:SUBVOLUME,SUBVOLUME;PATTERN:…`
 fn switch_pattern(node: &TranslatorNode, nodes: &[TranslatorNode]) -> Result<(), String> {
     let Some(value) = node.options.value("pattern.switch.case") else { return Ok(()) };
-    let is_child = |name: &str| node.children.iter().any(|at| nodes[*at].name == name);
+    let is_child = |name: &str| has_child(node, nodes, name);
     let fits = |case: &str| {
         let names = case.split_once(':').map(|(_, names)| names).filter(|names| !names.is_empty());
         names.is_some_and(|names| names.split(',').all(is_child))
@@ -86,7 +113,8 @@ fn switch_pattern(node: &TranslatorNode, nodes: &[TranslatorNode]) -> Result<(),
 
 fn file_sizes(node: &TranslatorNode, _: &[TranslatorNode]) -> Result<(), String> {
     let (min, max) = (size(node, "min-file-size", 0), size(node, "max-file-size", 0));
-    unless(max == 0 || min <= max, || {
+    // Also where the maximum is not set: the translator compares with its default, 0.
+    unless(min <= max, || {
         format!("minimum size ({min}) of a file is greater than the maximum size ({max})")
     })
 }
@@ -129,8 +157,8 @@ mod tests {
             options: options.clone(),
             children: vec![0, 1],
         };
-        let answer = check_start(&[child("v-client-0"), child("v-client-1"), top]);
-        assert_eq!(answer.err().unwrap_or_default(), want, "{options:?}");
+        let answer = start_faults(&[child("v-client-0"), child("v-client-1"), top]);
+        assert_eq!(answer.concat(), want, "{options:?}");
     }
 
     #[test]
@@ -138,7 +166,9 @@ mod tests {
         let wanted = "aggregate-size(2097152) cannot be more than window-size(1048576)";
         check("performance/write-behind", &[("aggregate-size", "2MB")], wanted);
         check("performance/write-behind", &[("aggregate-size", "2MB"), ("cache-size", "4MB")], "");
-        check("performance/io-cache", &[("min-file-size", "1MB")], "");
+        let wanted = "minimum size (1) of a file is greater than the maximum size (0)";
+        check("performance/io-cache", &[("min-file-size", "1")], wanted);
+        check("performance/io-cache", &[("min-file-size", "1"), ("max-file-size", "1")], "");
         check(
             "performance/io-cache",
             &[("min-file-size", "2"), ("max-file-size", "1")],

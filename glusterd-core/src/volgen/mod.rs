@@ -22,6 +22,7 @@ pub use spec::{
 };
 
 use crate::model::{NodeId, Release, Volume, VolumeName};
+use crate::options::unfit_choices;
 use engine::Build;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -84,7 +85,7 @@ pub fn trial(
     let volume = bare.as_ref().unwrap_or(volume);
     let mut build = Build::new(volume, facts);
     changes.iter().for_each(|(key, value)| build.options.set(*key, *value));
-    match spec {
+    let graph = match spec {
         Spec::Brick(index) => brick::graph(&build, index),
         Spec::Client { trusted, wire } => {
             build.trusted = trusted;
@@ -97,7 +98,19 @@ pub fn trial(
         Spec::Shd => services::shd(build),
         Spec::Snapd => services::snapd(&build),
         Spec::ClientPerBrick(index) => services::client_per_brick(build, index),
+    };
+    graph.map(|graph| without_unfit_choices(graph, changes))
+}
+
+/// A stored option may choose a subvolume that the volume has no more, or has under another name as a clone has. No mount would start with
+/// it. One of `changes` stays, to be refused.
+fn without_unfit_choices(mut graph: Graph, changes: &[(&str, &str)]) -> Graph {
+    for (at, key, option) in unfit_choices(graph.nodes()) {
+        if changes.iter().all(|(changed, _)| *changed != key) {
+            graph.node(at).options.remove(option);
+        }
     }
+    graph
 }
 
 /// Nobody writes to a snapshot, so that nothing is counted there.
@@ -120,10 +133,11 @@ pub fn service_graph(
 ) -> Result<Graph, VolgenError> {
     let served: Vec<&Volume> =
         volumes.values().map(|volume| &**volume).filter(|v| service.serves(v)).collect();
-    match service {
+    let graph = match service {
         ServiceVolfile::Quotad => services::quotad(&served, facts),
         ServiceVolfile::Bitd | ServiceVolfile::Scrub => services::bit_rot(service, &served, facts),
-    }
+    };
+    graph.map(|graph| without_unfit_choices(graph, &[]))
 }
 
 /// Every volfile of a volume: name inside the volume's directory, and text.

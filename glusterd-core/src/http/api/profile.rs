@@ -3,7 +3,7 @@
 use super::answers::{VolumeAnswer, VolumeResult, VolumeToChange, VolumeToRead};
 use super::input::{Body, IfMatch, QueryPart, WithToken, word};
 use crate::http::problem::{JsonResult, Problems};
-use crate::model::VolumeName;
+use crate::model::{FILE_OPERATIONS, VolumeName};
 use crate::rpc::Dict;
 use crate::rpc::cli::CliProc;
 use crate::serve::GivenCommand;
@@ -21,13 +21,6 @@ const CUMULATIVE: u32 = 3;
 const CLEAR: u32 = 4;
 /// A brick keeps no longer lists of files.
 const TOP_FILES_MAX: u32 = 100;
-
-/// File operations in the order of their numbers on the wire (`glusterfs_fop_t`).
-const OPERATIONS: &str = "NULL STAT READLINK MKNOD MKDIR UNLINK RMDIR SYMLINK RENAME LINK TRUNCATE OPEN READ WRITE STATFS \
-    FLUSH FSYNC SETXATTR GETXATTR REMOVEXATTR OPENDIR FSYNCDIR ACCESS CREATE FTRUNCATE FSTAT LK LOOKUP READDIR INODELK \
-    FINODELK ENTRYLK FENTRYLK XATTROP FXATTROP FGETXATTR FSETXATTR RCHECKSUM SETATTR FSETATTR READDIRP FORGET RELEASE \
-    RELEASEDIR GETSPEC FREMOVEXATTR FALLOCATE DISCARD ZEROFILL IPC SEEK LEASE COMPOUND GETACTIVELK SETACTIVELK PUT ICREATE \
-    NAMELINK COPY_FILE_RANGE";
 
 fn given(noun: &str, name: &VolumeName, words: &str, numbers: &[(&str, u32)]) -> GivenCommand {
     let given = GivenCommand::on_volume(CliProc::PROFILE_VOLUME, noun, name, words);
@@ -119,7 +112,7 @@ fn brick_profile(reply: &Dict, brick: usize) -> Option<BrickProfile> {
         seconds: reply.int(&key("duration")).unwrap_or(0),
         bytes_read: reply.int(&key("total-read")).unwrap_or(0),
         bytes_written: reply.int(&key("total-write")).unwrap_or(0),
-        operations: OPERATIONS.split(' ').enumerate().filter_map(operation).collect(),
+        operations: FILE_OPERATIONS.split(' ').enumerate().filter_map(operation).collect(),
     })
 }
 
