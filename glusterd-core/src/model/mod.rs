@@ -49,7 +49,7 @@ pub use quoted::quoted;
 pub use refusal::{Refusal, errno};
 pub use release::Release;
 pub use rename::HostRename;
-pub use replication::{ReplicationSession, ReplicationState, SecondaryVolume};
+pub use replication::{ReplicationSession, ReplicationState, SecondaryVolume, is_misread_switch};
 pub use schedule::{SCHEDULE, SCHEDULED, SnapshotInterval, SnapshotSchedule};
 pub use snapshot::{UnownedBricks, VolumeSnapshot};
 pub use snapshot_origin::{BrickMount, SnapshotOf, ZFS, ZFS_SNAPSHOTS};

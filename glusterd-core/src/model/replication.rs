@@ -134,10 +134,18 @@ pub struct ReplicationSession {
     pub may_be_incomplete: bool,
 }
 
+/// The only values of a switch that `gsyncd` reads as on.
+const SWITCH_ON: [&str; 2] = ["true", "True"];
+
+/// Whether a switch of a session is meant to be on, and `gsyncd` reads it as off.
+pub fn is_misread_switch(value: &str) -> bool {
+    super::boolean(value) == Some(true) && !SWITCH_ON.contains(&value)
+}
+
 impl ReplicationSession {
     /// Whether the workers of a set decide by a lock which of them replicates.
     pub fn uses_meta_volume(&self) -> bool {
-        self.setting("use-meta-volume").and_then(super::boolean) == Some(true)
+        self.setting("use-meta-volume").is_some_and(|value| SWITCH_ON.contains(&value))
     }
 
     /// Adds the state and the settings that it lacks and another node has for it, if it may be incomplete.

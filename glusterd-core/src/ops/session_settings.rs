@@ -3,6 +3,7 @@
 //! Pure. `/etc/glusterfs/gsyncd.conf` has a section for each, with what a value must be. Stock's daemon leaves
 //! this to `gsyncd`, and starts Python several times on each node for it.
 
+use crate::model::{boolean, is_misread_switch};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 
@@ -21,6 +22,8 @@ pub enum SettingCheck {
     Fixed,
     /// Not with this value.
     Unfit,
+    /// `gsyncd` takes this value of a switch, and reads it as `false` though it does not say so.
+    Misread,
     /// With this value if that is a program.
     Program,
 }
@@ -28,8 +31,9 @@ pub enum SettingCheck {
 /// Without a value only the name is looked at.
 pub fn check_setting(conf: &str, name: &str, value: Option<&str>) -> SettingCheck {
     let Some(rules) = section(conf, name) else { return SettingCheck::Unknown };
+    let plain = name.replace('_', "-");
     // `gsyncd` takes them all the same, and works with other logs.
-    let is_log = name.replace('_', "-").ends_with("log-file");
+    let is_log = plain.ends_with("log-file");
     if !is_log && rules.get("configurable").is_some_and(|text| text.eq_ignore_ascii_case("false")) {
         return SettingCheck::Fixed;
     }
@@ -44,7 +48,14 @@ pub fn check_setting(conf: &str, name: &str, value: Option<&str>) -> SettingChec
     let number = value.parse::<i64>().ok();
     let bound = |key: &str| rules.get(key).and_then(|text| text.parse::<i64>().ok());
     let fits = match rules.get("validation").copied() {
-        None => true,
+        None => match rules.get("type").copied() {
+            Some("bool") if is_misread_switch(value) || boolean(value).is_none() => {
+                return SettingCheck::Misread;
+            }
+            // No process of the session starts with another text, and the monitor ends workers that have no time to connect.
+            Some("int") => number.is_some_and(|it| it >= i64::from(plain == "connection-timeout")),
+            _ => true,
+        },
         Some("minmax") => number
             .is_some_and(|n| bound("min").is_some_and(|min| min <= n) && Some(n) <= bound("max")),
         Some("choice") => {
@@ -84,6 +95,7 @@ mod tests {
         allowed_values=tarssh,rsync\n\n[sync-jobs]\nvalidation=minmax\nmin=1\nmax=100\n\n\
         [access-mount]\nvalidation=bool\n\n[ssh-command]\nvalue=ssh\nvalidation=execpath\n\n\
         [log-file]\nconfigurable=false\n\n\
+        [ignore-deletes]\nvalue = false\ntype=bool\n\n[connection-timeout]\nvalue=60\ntype=int\n\n\
         [rsync-options]\nvalue=\n";
 
     #[test]
@@ -102,6 +114,14 @@ mod tests {
         check("sync-method", Some("tarssh"), Fits);
         check("sync-method", Some("cp"), Unfit);
         check("access-mount", Some("yes"), Unfit);
+        for (value, want) in
+            [("true", Fits), ("True", Fits), ("no", Fits), ("yes", Misread), ("ture", Misread)]
+        {
+            check("ignore_deletes", Some(value), want);
+        }
+        for (value, want) in [("90", Fits), ("60s", Unfit), ("0", Unfit)] {
+            check("connection-timeout", Some(value), want);
+        }
         check("checkpoint", Some("1700000000"), Fits);
         check("checkpoint", Some("0"), Unfit);
         check("ssh-command", Some("/usr/bin/ssh"), Program);

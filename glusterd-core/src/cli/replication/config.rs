@@ -99,6 +99,9 @@ impl ConfigureSession {
         }
         match found {
             SettingCheck::Fits | SettingCheck::Default => Ok(found == SettingCheck::Default),
+            SettingCheck::Misread => Err(Refusal::staged(format!(
+                "Invalid value({value}) for option {name}: workers would read it as false. Give true or false"
+            ))),
             _ => Err(self.failed("set")),
         }
     }
