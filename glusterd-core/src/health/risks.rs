@@ -3,8 +3,8 @@
 //! Pure. A new one is a row in `RISKS`.
 
 use super::finding::{Finding, Severity, finding, of_volume};
-use crate::model::{Kind, Volume, VolumeSnapshot};
-use crate::options::{COMPRESSION, lacking_protection};
+use crate::model::{Kind, Volume, VolumeSnapshot, is_misread_switch};
+use crate::options::{COMPRESSION, TABLE, check_conversion, lacking_protection};
 use crate::store::View;
 
 /// An option, whether its value is a risk, and what may come of it.
@@ -57,6 +57,55 @@ pub(super) fn risky_options(volume: &Volume) -> impl Iterator<Item = Finding> + 
     })
 }
 
+/// Values that stock's daemon or a former build has taken, and a translator cannot read.
+pub(super) fn unreadable_options(volume: &Volume) -> impl Iterator<Item = Finding> + '_ {
+    let name = &volume.name;
+    volume.options.iter().filter_map(move |(key, value)| {
+        let opt = TABLE.iter().find(|opt| opt.key == key)?;
+        let expected = check_conversion(opt.xlator, opt.option, value).err()?;
+        let harm = match opt.xlator {
+            "storage/posix" => "A brick that starts with it may make files and folders with mode 000",
+            "features/changelog" => "Replication and glusterfind miss changes with it",
+            _ => "Bricks or mounts that have this translator do not start with it",
+        };
+        let reason = format!("{name} has {key} = {value}, and {} expects {expected}. {harm}", opt.xlator);
+        let remedy = format!(
+            "'gluster volume reset {name} {key}', then restart the bricks that were started since it was set"
+        );
+        let about = format!("{name} {key}");
+        Some(of_volume(name.as_str(), finding("option-unreadable", Severity::Error, &about, reason, remedy)))
+    })
+}
+
+/// Switches of replication that do harm if they are off against an administrator's wish.
+const SESSION_SWITCHES: [&str; 4] =
+    ["ignore-deletes", "sync-acls", "sync-xattrs", "use-meta-volume"];
+
+/// Values that stock's daemon or a former build has taken.
+pub(super) fn misread_settings(volume: &Volume) -> Vec<Finding> {
+    let (name, mut found) = (&volume.name, Vec::new());
+    for session in &volume.sessions {
+        for key in SESSION_SWITCHES {
+            let Some(value) = session.setting(key).filter(|it| is_misread_switch(it)) else {
+                continue;
+            };
+            let secondary = &session.secondary;
+            let reason = format!(
+                "The session of {name} with {secondary} has {key} = {value}, which its workers read as false"
+            );
+            let remedy = format!(
+                "'gluster volume geo-replication {name} {secondary} config {key} true', or false"
+            );
+            let about = format!("{name} {secondary} {key}");
+            found.push(of_volume(
+                name.as_str(),
+                finding("setting-misread", Severity::Warning, &about, reason, remedy),
+            ));
+        }
+    }
+    found
+}
+
 /// A snapshot keeps the options of its time, and anybody whom these let in can mount it while it is active.
 pub(super) fn open_snapshot(view: &View, snapshot: &VolumeSnapshot) -> Option<Finding> {
     let volume = view.volumes.get(snapshot.parent()).filter(|_| snapshot.is_active())?;
@@ -71,4 +120,35 @@ pub(super) fn open_snapshot(view: &View, snapshot: &VolumeSnapshot) -> Option<Fi
         volume,
         finding("snapshot-open", Severity::Warning, name.as_str(), reason, remedy),
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::supervise::sample;
+
+    #[test]
+    fn a_value_that_its_translator_cannot_read_is_named() {
+        let mut volume = sample::volume("v", &["/a"]);
+        volume.options.set("storage.owner-gid", "36");
+        volume.options.set("storage.owner-uid", "4294967294");
+        let found = Vec::from_iter(unreadable_options(&volume).map(|it| it.reason));
+        let [reason] = &found[..] else { panic!("{found:?}") };
+        assert!(
+            reason.contains("owner-uid = 4294967294") && reason.ends_with("mode 000"),
+            "{reason}"
+        );
+    }
+
+    #[test]
+    fn a_switch_that_workers_read_as_off_is_named() {
+        let (mut volume, mut session) =
+            (sample::volume("v", &["/a"]), sample::session("node3::sv"));
+        for (key, value) in SESSION_SWITCHES.into_iter().zip(["yes", "True", "no", "true"]) {
+            session.set(key, Some(value));
+        }
+        volume.sessions.push(session);
+        let found = Vec::from_iter(misread_settings(&volume).into_iter().map(|it| it.about));
+        assert_eq!(found, ["v node3::sv ignore-deletes"]);
+    }
 }

@@ -8,7 +8,7 @@ use super::finding::{Finding, Severity, finding, of_volume};
 use super::keyless::KeylessMember;
 use super::misplaced::MisplacedMember;
 use super::report::NodeReport;
-use super::risks::{open_snapshot, risky_options};
+use super::risks::{misread_settings, open_snapshot, risky_options, unreadable_options};
 use super::servers::ServerFacts;
 use super::symptoms::of_symptom;
 use crate::model::{
@@ -85,7 +85,8 @@ pub fn findings(facts: PoolFacts<'_>) -> Vec<Finding> {
     );
     found.extend(facts.view.snapshots.values().filter_map(|it| open_snapshot(facts.view, it)));
     for volume in facts.view.volumes.values() {
-        found.extend(risky_options(volume));
+        found.extend(risky_options(volume).chain(unreadable_options(volume)));
+        found.extend(misread_settings(volume));
         found.extend(task_failed(volume));
         found.extend(mounts_missing(volume, facts.reports));
     }
