@@ -17,6 +17,7 @@ fn needs(volume: &Volume) -> Option<CheckEncryption> {
         key: value("ssl.private-key"),
         authorities: value("ssl.ca-list"),
         ciphers: value("ssl.cipher-list"),
+        revoked: value("ssl.crl-path").filter(|path| !path.eq_ignore_ascii_case("NULL")),
     })
 }
 

@@ -7,6 +7,7 @@ use super::node::LocalNode;
 use super::request::{CheckEncryption, RunProgram, SharedFile};
 use crate::host::{Command, Exit, Host, certificate_folder, library_folder, reason};
 use crate::model::Refusal;
+use futures_util::future::join_all;
 use std::io::ErrorKind;
 use std::path::{Component, Path};
 use std::time::Duration;
@@ -105,19 +106,35 @@ impl LocalNode {
 /// # Errors
 /// What is in the way.
 async fn could_encrypt(host: &dyn Host, asked: &CheckEncryption) -> Result<(), String> {
-    let CheckEncryption { certificate, key, authorities, ciphers } = asked;
-    let files = [
-        (certificate, "pem", "CERTIFICATE"),
-        (key, "key", "PRIVATE KEY"),
-        (authorities, "ca", "CERTIFICATE"),
-    ];
+    let CheckEncryption { certificate, key, authorities, ciphers, revoked } = asked;
     let usual = certificate_folder(host).await;
-    for (path, end, content) in files {
-        let path = path.clone().unwrap_or_else(|| format!("{usual}/glusterfs.{end}"));
-        let text = host.read(&path, FILE_BYTES_MAX).await;
+    let [certificate, key, authorities] = [(certificate, "pem"), (key, "key"), (authorities, "ca")]
+        .map(|(path, end)| path.clone().unwrap_or_else(|| format!("{usual}/glusterfs.{end}")));
+    let files =
+        [(&certificate, "CERTIFICATE"), (&key, "PRIVATE KEY"), (&authorities, "CERTIFICATE")];
+    for (path, content) in files {
+        let text = host.read(path, FILE_BYTES_MAX).await;
         let text = text.map_err(|error| format!("{path} cannot be read: {}", reason(&error)))?;
         if !String::from_utf8_lossy(&text).contains(&format!("{content}-----")) {
             return Err(format!("there is no {content} in {path}"));
+        }
+    }
+    let (certified, own) = tokio::join!(
+        public_key(host, ["x509", "-noout", "-pubkey", "-in", &certificate]),
+        public_key(host, ["pkey", "-passin=pass:", "-pubout", "-in", &key])
+    );
+    if certified.zip(own).is_some_and(|(certified, own)| certified != own) {
+        return Err(format!(
+            "{key} is not the key of the certificate {certificate}. To change both, set ssl.own-cert and ssl.private-key in one command, or stop the volume first"
+        ));
+    }
+    if let Some(folders) = revoked {
+        // OpenSSL takes a list.
+        let found = join_all(folders.split(':').map(|folder| host.is_directory(folder))).await;
+        if !found.contains(&true) {
+            return Err(format!(
+                "ssl.crl-path {folders} is no directory: bricks would refuse every certificate"
+            ));
         }
     }
     let Some(ciphers) = ciphers else { return Ok(()) };
@@ -128,6 +145,13 @@ async fn could_encrypt(host: &dyn Host, asked: &CheckEncryption) -> Result<(), S
         // Without the program nobody can say.
         _ => Ok(()),
     }
+}
+
+/// What `openssl` prints with these arguments. `None`: it fails, or is not installed.
+async fn public_key(host: &dyn Host, arguments: [&str; 5]) -> Option<Vec<u8>> {
+    let command = Command::new("/usr/bin/openssl").args(arguments);
+    let (exit, text) = host.output(&command, PROGRAM_BOUND, FILE_BYTES_MAX).await.ok()?;
+    exit.is_success().then_some(text)
 }
 
 fn is_shared(path: &str) -> bool {
@@ -174,6 +198,7 @@ mod tests {
                 key: Some(key.to_owned()),
                 authorities: Some(authorities.to_owned()),
                 ciphers: ciphers.map(str::to_owned),
+                revoked: None,
             };
             let why = could_encrypt(&host, &asked).await.err().unwrap_or_default();
             assert!(why.contains(want) && why.is_empty() == want.is_empty(), "{why}");
@@ -185,5 +210,33 @@ mod tests {
         check(&key, &certificate, Some("HIHG"), "no cipher of the list HIHG").await;
         check(&key, "/no/such", None, "/no/such cannot be read: No such file").await;
         check(&certificate, &certificate, None, "no PRIVATE KEY in").await;
+    }
+
+    #[tokio::test]
+    async fn another_key_and_a_missing_folder_of_lists_are_named() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| Some(folder.path().join(name).display().to_string());
+        let make = "for name in a b; do openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=n \
+                    -keyout $name.key -out $name.pem || exit; done";
+        let made =
+            std::process::Command::new("sh").args(["-c", make]).current_dir(&folder).output();
+        assert!(made.unwrap().status.success());
+        let host = RealHost::new(Dirs::default());
+        for (key, lists, want) in [
+            ("a.key", "", ""),
+            ("b.key", "", "is not the key"),
+            ("a.key", "lists", "is no directory"),
+        ] {
+            let (certificate, key, revoked) = (path("a.pem"), path(key), path(lists));
+            let asked = CheckEncryption {
+                authorities: certificate.clone(),
+                certificate,
+                key,
+                ciphers: None,
+                revoked,
+            };
+            let why = could_encrypt(&host, &asked).await.err().unwrap_or_default();
+            assert!(why.contains(want) && why.is_empty() == want.is_empty(), "{why}");
+        }
     }
 }

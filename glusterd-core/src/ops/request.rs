@@ -183,6 +183,7 @@ requests! {{
         key: Option<String>,
         authorities: Option<String>,
         ciphers: Option<String>,
+        revoked: Option<String>,
     } -> ();
     /// One step of what volumes or the pool have to do with NFS-Ganesha.
     Ganesha: StepGanesha { step: GaneshaStep, } -> ();

@@ -77,7 +77,8 @@ mod tests {
         check(status.clone().into(), 20, 5..6);
         check(status.into(), 2, 2..3);
         let [certificate, key, authorities] = Default::default();
-        let encryption = CheckEncryption { certificate, key, authorities, ciphers: None };
+        let encryption =
+            CheckEncryption { certificate, key, authorities, ciphers: None, revoked: None };
         check(encryption.into(), 110, 15..16);
     }
 }
