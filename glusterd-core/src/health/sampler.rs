@@ -299,7 +299,7 @@ impl Sampler {
 
     async fn workers(&self, view: &View) -> Vec<SampledWorker> {
         let mut found = Vec::new();
-        for volume in view.volumes.values().filter(|volume| volume.is_replicating()) {
+        for volume in view.started().filter(|volume| volume.is_replicating()) {
             let sampled = |worker: BrickWorker| {
                 let session = volume.sessions.iter().find(|one| one.number == worker.session)?;
                 let (volume, secondary) = (volume.name.clone(), session.secondary.to_string());

@@ -64,6 +64,11 @@ pub fn settings(conf: &str) -> Vec<(String, String)> {
     lines_of(conf).filter(|(name, _)| name != SET_COUNT).collect()
 }
 
+/// Whether a `gsyncd.conf` tells its workers of more than one set.
+pub fn has_several_sets(conf: &str) -> bool {
+    lines_of(conf).any(|(name, value)| name == SET_COUNT && value != "1")
+}
+
 /// Whether two `gsyncd.conf` have workers do the same.
 pub fn is_same_conf(one: &str, other: &str) -> bool {
     let lines = |conf| {

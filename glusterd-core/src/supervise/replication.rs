@@ -6,7 +6,7 @@
 use super::record::Running;
 use super::session_trouble::SessionTrouble;
 use crate::host::{Command, Dirs, Process, library_folder};
-use crate::mirror::replication::SET_COUNT;
+use crate::mirror::replication::{SET_COUNT, has_several_sets, settings};
 use crate::model::{
     Brick, NodeId, ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeName,
 };
@@ -19,7 +19,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 const IS_WELL: Duration = Duration::from_secs(600);
 /// A monitor that the other site does not let in ends within this time after its start.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Settings that workers read while they run.
+/// Settings that workers read while they run, and the number of sets, which records of former builds have among them.
 const READ_WHILE_RUNNING: &[&str] = &["checkpoint", "log-rsync-performance", SET_COUNT];
 
 /// The volume, and the name of the session's folder.
@@ -54,6 +54,8 @@ pub struct MonitorSetup {
     /// Paths of the bricks here.
     pub bricks: Vec<String>,
     pub settings: Vec<(String, String)>,
+    /// Workers read the number of sets once, and with one set their renames replace files of the secondary without a check.
+    pub has_several_sets: bool,
 }
 
 impl MonitorSetup {
@@ -64,21 +66,22 @@ impl MonitorSetup {
         let is_fixed = |(name, _): &&(String, String)| !READ_WHILE_RUNNING.contains(&name.as_str());
         let mut settings: Vec<_> = settings.iter().filter(is_fixed).cloned().collect();
         settings.sort();
-        MonitorSetup { bricks: bricks.into_iter().map(str::to_owned).collect(), settings }
+        let bricks = bricks.into_iter().map(str::to_owned).collect();
+        MonitorSetup { bricks, settings, has_several_sets: false }
     }
 
     pub fn wanted(volume: &Volume, session: &ReplicationSession, me: NodeId) -> MonitorSetup {
         let bricks = volume.local_bricks(me).map(|(_, brick): (usize, &Brick)| brick.path.as_str());
-        MonitorSetup::new(bricks, &session.settings)
+        let has_several_sets = volume.layout.subvolumes(volume.bricks.len()) > 1;
+        MonitorSetup { has_several_sets, ..MonitorSetup::new(bricks, &session.settings) }
     }
 
-    /// Of one that was found running, with the settings in its file.
-    pub fn found(process: &Process, settings: &[(String, String)]) -> MonitorSetup {
+    /// Of one that was found running, with the text of its `gsyncd.conf`.
+    pub fn found(process: &Process, conf: &str) -> MonitorSetup {
         let bricks = process.args.iter().find_map(|arg| arg.strip_prefix("--path="));
-        MonitorSetup::new(
-            bricks.into_iter().flat_map(|text| text.split("--path=")).map(str::trim),
-            settings,
-        )
+        let bricks = bricks.into_iter().flat_map(|text| text.split("--path=")).map(str::trim);
+        let has_several_sets = has_several_sets(conf);
+        MonitorSetup { has_several_sets, ..MonitorSetup::new(bricks, &settings(conf)) }
     }
 }
 
@@ -362,9 +365,10 @@ mod tests {
             ]
         );
         let process = Process { pid: 5, args: [vec![command.program], command.args].concat() };
-        let found = MonitorSetup::found(&process, &[]);
+        let found = MonitorSetup::found(&process, "");
         assert_eq!(found, MonitorSetup::wanted(&one, &session("node3::sv"), ME));
         let two = Process { pid: 5, args: vec!["--path=/a --path=/b ".into()] };
-        assert_eq!(MonitorSetup::found(&two, &[]).bricks, ["/a", "/b"]);
+        assert!(MonitorSetup::found(&two, &format!("[vars]\n{SET_COUNT} = 2\n")).has_several_sets);
+        assert_eq!(MonitorSetup::found(&two, "").bricks, ["/a", "/b"]);
     }
 }

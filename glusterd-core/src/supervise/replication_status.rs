@@ -3,6 +3,7 @@
 //! Facts: `gsyncdstatus.py` (v10.3), and the files as recorded.
 
 use super::replication::{LocalSession, SessionKey};
+use super::session_trouble::SessionTrouble;
 use super::supervisor::Supervisor;
 use crate::model::Volume;
 use crate::store::View;
@@ -11,6 +12,8 @@ use serde::{Deserialize, Serialize};
 const FILE_BYTES_MAX: u64 = 64 << 10;
 /// What stands where nothing is known.
 const NONE: &str = "N/A";
+const FAULTY: &str = "Faulty";
+const INITIALIZING: &str = "Initializing...";
 
 /// The file of a worker; times in seconds since 1970, 0 for none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +50,13 @@ impl Default for WorkerReport {
     }
 }
 
+impl WorkerReport {
+    /// `has_failed`: the session's workers have failed before. One that fails at each start says `Initializing...` in between.
+    pub(super) fn is_faulty(&self, has_failed: bool) -> bool {
+        self.worker_status == FAULTY || (has_failed && self.worker_status == INITIALIZING)
+    }
+}
+
 /// A brick's part in a session.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -61,6 +71,18 @@ pub struct BrickWorker {
     /// Why it does not get on, as far as that is known.
     pub trouble: Option<String>,
     pub report: WorkerReport,
+}
+
+impl BrickWorker {
+    /// Its state while volume and session are started. Stock's daemon says `Stopped` without a monitor, and GlusterFS's scheduler
+    /// takes a checkpoint for complete if no worker is active and none is faulty.
+    pub fn state(&self) -> &str {
+        let has_failed = self.trouble.as_deref() == Some(SessionTrouble::WorkersFail.words());
+        match self.runs && !self.report.is_faulty(has_failed) {
+            true => &self.report.worker_status,
+            false => FAULTY,
+        }
+    }
 }
 
 impl Supervisor {

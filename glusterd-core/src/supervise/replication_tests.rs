@@ -168,6 +168,43 @@ async fn a_clock_that_is_off_is_named() {
     check(0, 0, &[]).await;
 }
 
+/// As without the meta volume: each worker connects, mounts the volume, and ends.
+#[tokio::test]
+async fn workers_that_fail_at_each_start_are_named_until_they_work() {
+    let mut node = ReplicatingNode::new();
+    node.volume.sessions[0].set("sync-method", Some("tarssh"));
+    node.be(ReplicationState::Started).await;
+    let view = sample::view(vec![node.volume.clone()]);
+    let starting = "Initializing...";
+    for (status, troubles) in [(starting, 0), ("Faulty", 1), (starting, 1), ("Passive", 0)] {
+        let report = format!(r#"{{"worker_status": "{status}"}}"#);
+        let path = format!("{FOLDER}/brick_%2Fbricks%2Fa.status");
+        node.host.write(&path, report.as_bytes()).await.unwrap();
+        node.supervisor.examine_sessions(&view, 0).await;
+        assert_eq!(node.supervisor.troubled_sessions(&view).len(), troubles, "{status}");
+    }
+    let local = LocalSession::all(&view.volumes["v"], view.me).next().unwrap();
+    node.supervisor.note_trouble(local, Some(SessionTrouble::WorkersFail));
+    node.be(ReplicationState::Stopped).await;
+    node.be(ReplicationState::Started).await;
+    assert_eq!(node.supervisor.troubled_sessions(&view), [], "new workers have not failed yet");
+}
+
+#[tokio::test]
+async fn workers_start_anew_when_the_volume_gets_its_second_set() {
+    let mut node = ReplicatingNode::new();
+    node.be(ReplicationState::Started).await;
+    let mut monitors = node.monitors();
+    for (path, is_replaced) in [("/bricks/b", true), ("/bricks/c", false)] {
+        let mut brick = sample::volume("v", &[path]).bricks.remove(0);
+        brick.node = sample::OTHER;
+        node.volume.bricks.push(brick);
+        assert_eq!(node.converge().await, [""; 0]);
+        let before = std::mem::replace(&mut monitors, node.monitors());
+        assert_eq!((monitors.len(), monitors != before), (1, is_replaced), "{path}");
+    }
+}
+
 /// Its monitor writes logs as root, in a folder where a group of users may write.
 #[tokio::test]
 async fn nothing_is_logged_where_somebody_else_has_been_first() {

@@ -60,11 +60,13 @@ impl Supervisor {
 
     async fn is_failing(&self, local: LocalSession<'_>) -> bool {
         let key = &local.key();
-        if self.monitors.lock().get(key).is_some_and(|record| record.is_failing(Instant::now())) {
+        let record = self.monitors.lock().get(key).cloned();
+        if record.as_ref().is_some_and(|record| record.is_failing(Instant::now())) {
             return true;
         }
+        let has_failed = record.is_some_and(|it| it.trouble == Some(SessionTrouble::WorkersFail));
         for (_, brick) in local.volume.local_bricks(local.me) {
-            if self.worker_report(local, &brick.path).await.worker_status == "Faulty" {
+            if self.worker_report(local, &brick.path).await.is_faulty(has_failed) {
                 return true;
             }
         }

@@ -8,10 +8,11 @@ use super::replication::{
     LocalSession, MonitorMove, MonitorRecord, MonitorSetup, MonitorState, SessionKey, command,
     conf_file, decide, wanted,
 };
+use super::session_trouble::SessionTrouble;
 use super::supervisor::Supervisor;
 use crate::host::{Dirs, Process, ProcessRef, Signal};
 use crate::mirror::replication::{
-    as_files_say, conf, is_same_conf, note, note_of_folder, note_path, settings,
+    as_files_say, conf, is_same_conf, note, note_of_folder, note_path,
 };
 use crate::model::{ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeName};
 use crate::store::View;
@@ -93,6 +94,8 @@ impl Supervisor {
             // First, so that its end is none that surprises.
             let ending = record.running().cloned();
             record.state = MonitorState::Stopped;
+            // The next workers may have other settings, and are not faulty before they have failed.
+            record.trouble.take_if(|it| *it == SessionTrouble::WorkersFail);
             self.monitors.lock().insert(key.clone(), record.clone());
             self.end_monitor(&volume.name, &session.secondary, ending.map(|one| one.pid)).await?;
         }
@@ -161,7 +164,7 @@ impl Supervisor {
             return record;
         };
         let conf = self.host.text_of(&conf_file, FILE_BYTES_MAX).await;
-        record.setup = MonitorSetup::found(&process, &settings(&conf));
+        record.setup = MonitorSetup::found(&process, &conf);
         let process = Running::portless(process.pid, conf_file);
         // Whether it is paused cannot be told: it is told once more what it is to do.
         let is_paused = wanted == ReplicationState::Started;

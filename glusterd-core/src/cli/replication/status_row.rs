@@ -73,7 +73,8 @@ impl StatusRow {
     ) -> StatusRow {
         let trouble = Some(NODE_SILENT.to_owned());
         let unheard = BrickWorker { node: brick.host.clone(), trouble, ..BrickWorker::default() };
-        let status = worker.map_or_else(|| OFFLINE.to_owned(), |worker| status(session, worker));
+        let status =
+            worker.map_or_else(|| OFFLINE.to_owned(), |worker| status(volume, session, worker));
         let worker = worker.unwrap_or(&unheard);
         let report = &worker.report;
         let is_active = status == ACTIVE;
@@ -151,10 +152,10 @@ fn put(out: &mut Vec<u8>, text: &str, length: usize) {
     out.resize(out.len() + length - text.len(), 0);
 }
 
-/// The state that was asked for, unless it runs: then what the worker says.
-fn status(session: &ReplicationSession, worker: &BrickWorker) -> String {
+/// The state that was asked for, unless it is to run: then that of the worker.
+fn status(volume: &Volume, session: &ReplicationSession, worker: &BrickWorker) -> String {
     match session.state {
-        ReplicationState::Started if worker.runs => worker.report.worker_status.clone(),
+        ReplicationState::Started if volume.is_started() => worker.state().to_owned(),
         ReplicationState::Started => ReplicationState::Stopped.text().to_owned(),
         state => state.text().to_owned(),
     }
@@ -217,7 +218,14 @@ mod tests {
         check(|_, one| one.report.worker_status = "Passive".into(), ["Passive", NONE, NONE, ""]);
         check(|one, _| one.state = ReplicationState::Paused, ["Paused", NONE, NONE, NONE]);
         check(|one, _| one.state = ReplicationState::Created, ["Created", NONE, NONE, NONE]);
-        check(|_, one| one.runs = false, ["Stopped", NONE, NONE, NONE]);
+        check(|_, one| one.runs = false, ["Faulty", NONE, NONE, NONE]);
+        check(
+            |_, one| {
+                one.report.worker_status = "Initializing...".into();
+                one.trouble = Some("See gsyncd.log".into());
+            },
+            ["Faulty", "See gsyncd.log", NONE, NONE],
+        );
         check(
             |_, one| {
                 one.report.worker_status = "Faulty".into();

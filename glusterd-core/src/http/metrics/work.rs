@@ -34,14 +34,14 @@ pub fn encode(sample: &NodeSample, encoder: &mut DescriptorEncoder<'_>) -> Resul
     }
     let rows = sample.workers.iter().map(|one| {
         let [volume, secondary, brick] = place(one);
-        ([volume, secondary, brick, state(one)], 1)
+        ([volume, secondary, brick, one.worker.state()], 1)
     });
     let (help, labels) =
         ("The state of a brick's worker", ["volume", "secondary", "brick_path", "state"]);
     gauge(encoder, "glusterd_replication_worker", help, labels, rows)?;
     for (name, help, value) in WORKER_FIGURES {
         // The file of a passive worker tells of the time when it was active.
-        let active = sample.workers.iter().filter(|one| state(one) == "Active");
+        let active = sample.workers.iter().filter(|one| one.worker.state() == "Active");
         let rows = active.map(|one| (place(one), value(&one.worker.report)));
         gauge(encoder, name, help, ["volume", "secondary", "brick_path"], rows)?;
     }
@@ -50,9 +50,4 @@ pub fn encode(sample: &NodeSample, encoder: &mut DescriptorEncoder<'_>) -> Resul
 
 fn place(one: &SampledWorker) -> [&str; 3] {
     [one.volume.as_str(), &one.secondary, &one.worker.brick]
-}
-
-/// As `volume geo-replication status` shows it.
-fn state(one: &SampledWorker) -> &str {
-    if one.worker.runs { &one.worker.report.worker_status } else { "Stopped" }
 }
