@@ -72,6 +72,11 @@ pub enum Symptom {
         volume: String,
         brick: String,
     },
+    /// It runs with other translators than its volfile has.
+    FormerTranslators {
+        volume: String,
+        brick: String,
+    },
     /// It asks for its volfile by a former `name` of its node, which does not lead there any more.
     BrickNameLost {
         volume: String,
@@ -255,6 +260,8 @@ fn of_starts(own: OwnState<'_>) -> Vec<Symptom> {
     let mut symptoms = Vec::new();
     let outdated = own.sample.former_encryption.iter().filter_map(|key| named(own.view, key));
     symptoms.extend(outdated.map(|(volume, brick)| Symptom::FormerEncryption { volume, brick }));
+    let outdated = own.sample.former_translators.iter().filter_map(|key| named(own.view, key));
+    symptoms.extend(outdated.map(|(volume, brick)| Symptom::FormerTranslators { volume, brick }));
     for (key, other) in &own.sample.swapped {
         let (named, other) = (named(own.view, key), other.clone());
         symptoms.extend(named.map(|(volume, brick)| Symptom::BrickSwapped {

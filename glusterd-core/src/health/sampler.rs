@@ -10,8 +10,8 @@ use crate::host::{BrickUsage, Host, ProcessUsage};
 use crate::model::{Counts, ReplicationState, VolumeName, daemon_port};
 use crate::store::{Store, View};
 use crate::supervise::{
-    BrickKey, BrickWorker, DiskReads, Running, Supervisor, daemons_of, disk_of, swapped_with,
-    task_of,
+    BrickKey, BrickWorker, DiskReads, FixedAtStart, Running, Supervisor, daemons_of, disk_of,
+    swapped_with, task_of,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -51,6 +51,8 @@ pub struct NodeSample {
     pub swapped: Vec<(BrickKey, String)>,
     /// Bricks that run with another encryption than their volume's options ask for.
     pub former_encryption: Vec<BrickKey>,
+    /// Bricks that run with other translators than their volfiles have.
+    pub former_translators: Vec<BrickKey>,
     /// Bricks that ask for their volfiles by a name that does not lead here any more, each with that name.
     pub lost_names: Vec<(BrickKey, String)>,
     /// Bricks whose files to heal become more and more.
@@ -151,7 +153,14 @@ impl Sampler {
             let disconnected_mounts =
                 mounts.note(disconnected(&*self.host, &view).await, Instant::now());
             let sample = NodeSample {
-                former_encryption: self.supervisor.with_former_encryption(&view).await,
+                former_encryption: self
+                    .supervisor
+                    .with_former(FixedAtStart::Encryption, &view)
+                    .await,
+                former_translators: self
+                    .supervisor
+                    .with_former(FixedAtStart::Translators, &view)
+                    .await,
                 lost_names: self.supervisor.with_lost_name(&view).await,
                 swapped: self.swapped(&view, &bricks).await,
                 bricks,

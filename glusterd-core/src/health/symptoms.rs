@@ -25,6 +25,7 @@ pub(super) fn of_symptom(node: &str, symptom: &Symptom) -> Option<Finding> {
         Symptom::BrickSetBack { volume, brick } => brick_set_back(node, volume, brick),
         Symptom::BrickSwapped { volume, brick, other } => brick_swapped(node, volume, brick, other),
         Symptom::FormerEncryption { volume, brick } => former_encryption(volume, brick),
+        Symptom::FormerTranslators { volume, brick } => former_translators(node, volume, brick),
         Symptom::BrickNameLost { volume, brick, name } => {
             brick_name_lost(node, volume, brick, name)
         }
@@ -180,6 +181,18 @@ fn former_encryption(volume: &str, brick: &str) -> Finding {
         "Unmount the volume, then 'gluster volume stop {volume}' and 'gluster volume start {volume}'"
     );
     of_volume(volume, finding("encryption-outdated", Severity::Error, brick, reason, remedy))
+}
+
+fn former_translators(node: &str, volume: &str, brick: &str) -> Finding {
+    let reason = format!(
+        "The brick {brick} of {volume} was started with other translators than it is to have. It takes no option until it restarts, \
+         auth.allow and root-squash included"
+    );
+    let remedy = format!(
+        "If it has copies, nothing waits to be healed, and its process serves no other brick: end its process on {node}, then 'gluster volume start {volume} force'. \
+         Else unmount the volume, stop it and start it"
+    );
+    of_volume(volume, finding("translators-outdated", Severity::Error, brick, reason, remedy))
 }
 
 fn brick_name_lost(node: &str, volume: &str, brick: &str, name: &str) -> Finding {

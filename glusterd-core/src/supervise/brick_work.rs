@@ -132,7 +132,7 @@ impl Supervisor {
                     None => self.spawn_brick(view, volume, brick, &pid_file).await?,
                 };
                 if volume.snapshot.is_none() {
-                    self.note_encryption(volume, &brick.path, running.pid).await;
+                    self.note_start(volume, brick, running.pid).await;
                 }
                 running
             }

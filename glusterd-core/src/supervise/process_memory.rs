@@ -6,7 +6,7 @@
 //! An empty file `PID.VALUE` in a folder for each of these says it, in memory as the processes are.
 //! Facts: xlators/protocol/server/src/server.c:1535-1557, server-handshake.c:412-425 (v10.3).
 
-use super::encryption::encryption_of;
+use super::start_notes::encryption_of;
 use crate::host::Host;
 use crate::model::{Volume, strip_dash_path};
 use std::collections::BTreeSet;

@@ -2,11 +2,9 @@
 
 use super::record::{BrickKey, Running};
 use super::service::has_bitrot;
-use super::service_work::VOLFILE_BYTES_MAX;
 use super::signers::{BrickVolfiles, SignerRecord};
 use super::supervisor::Supervisor;
 use crate::store::View;
-use crate::volgen::{Spec, file_name};
 use std::collections::{BTreeSet, HashMap};
 use tracing::{info, warn};
 use xxhash_rust::xxh64::xxh64;
@@ -53,9 +51,7 @@ impl Supervisor {
             for (at, brick) in volume.local_bricks(view.me) {
                 let Some(process) = self.brick(&volume.name, &brick.path) else { continue };
                 let key = BrickKey::new(&volume.name, &brick.path);
-                let folder = self.host.dirs().volume_files(volume);
-                let path = format!("{folder}/{}", file_name(volume, Spec::Brick(at)));
-                let text = self.host.read(&path, VOLFILE_BYTES_MAX).await.unwrap_or_default();
+                let text = self.brick_volfile(volume, at).await.unwrap_or_default();
                 processes.entry(process).or_default().insert(key, xxh64(&text, 0));
             }
         }

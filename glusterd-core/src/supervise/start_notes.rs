@@ -1,0 +1,96 @@
+//! With which encryption and translators each brick was started. Its process keeps them whatever later volfiles say, and does not tell them.
+//!
+//! A file for each brick and each of the two says `PID VALUE`, in memory as the processes are. Of a brick that another daemon has started
+//! nothing is known. Facts: rpc/rpc-transport/socket/src/socket.c, `reconfigure` (v10.3, v11.1); libglusterfs/src/graph.c:928 (v10.3).
+
+use super::record::BrickKey;
+use super::service::topology;
+use super::service_work::VOLFILE_BYTES_MAX;
+use super::supervisor::Supervisor;
+use crate::model::{Brick, Volume};
+use crate::store::View;
+use crate::volgen::{Spec, file_name};
+use std::collections::BTreeSet;
+use xxhash_rust::xxh64::xxh64;
+
+const NOTE_BYTES_MAX: u64 = 64;
+
+/// What a brick takes from its volfile only when it starts.
+#[derive(Clone, Copy, Debug)]
+pub enum FixedAtStart {
+    Encryption,
+    Translators,
+}
+
+/// A digest of the options by which the volume's bricks listen.
+pub(super) fn encryption_of(volume: &Volume) -> String {
+    let is_encrypted = volume.options.is_on("server.ssl");
+    let of_tls = volume.options.iter().filter(|(key, _)| is_encrypted && key.starts_with("ssl."));
+    let of_tls: BTreeSet<(&str, &str)> = of_tls.collect();
+    format!("{:016x}", xxh64(format!("{is_encrypted} {of_tls:?}").as_bytes(), 0))
+}
+
+impl Supervisor {
+    /// The folder and the file.
+    fn start_note(&self, fixed: FixedAtStart, path: &str) -> (String, String) {
+        let name = match fixed {
+            FixedAtStart::Encryption => "encryption",
+            FixedAtStart::Translators => "translators",
+        };
+        let folder = format!("{}/{name}", self.host.dirs().run);
+        let file = format!("{folder}/{:016x}", xxh64(path.as_bytes(), 0));
+        (folder, file)
+    }
+
+    /// The text of the volfile of the volume's brick number `at`. `None`: it cannot be read.
+    pub(super) async fn brick_volfile(&self, volume: &Volume, at: usize) -> Option<Vec<u8>> {
+        let folder = self.host.dirs().volume_files(volume);
+        let path = format!("{folder}/{}", file_name(volume, Spec::Brick(at)));
+        self.host.read(&path, VOLFILE_BYTES_MAX).await.ok()
+    }
+
+    /// A digest of what the brick would get if it started now.
+    async fn value_now(&self, fixed: FixedAtStart, volume: &Volume, at: usize) -> Option<String> {
+        match fixed {
+            FixedAtStart::Encryption => Some(encryption_of(volume)),
+            FixedAtStart::Translators => {
+                Some(format!("{:016x}", topology(&self.brick_volfile(volume, at).await?)))
+            }
+        }
+    }
+
+    /// For a brick that has just been started in the process `pid`.
+    pub(super) async fn note_start(&self, volume: &Volume, brick: &Brick, pid: i32) {
+        let Some(at) = volume.bricks.iter().position(|it| it.id == brick.id) else { return };
+        for fixed in [FixedAtStart::Encryption, FixedAtStart::Translators] {
+            let (folder, file) = self.start_note(fixed, &brick.path);
+            let noted = async {
+                self.host.make_folder_of_root(&folder).await?;
+                // The note of a former brick in the same process must not stay.
+                let value = self.value_now(fixed, volume, at).await;
+                let text = value.map(|value| format!("{pid} {value}")).unwrap_or_default();
+                self.host.write(&file, text.as_bytes()).await
+            };
+            if let Err(error) = noted.await {
+                tracing::warn!(path = brick.path, ?fixed, %error, "how a brick was started is not noted");
+            }
+        }
+    }
+
+    /// The bricks that run with something else than they would get now.
+    pub async fn with_former(&self, fixed: FixedAtStart, view: &View) -> Vec<BrickKey> {
+        let mut found = Vec::new();
+        for volume in view.started() {
+            for (at, brick) in volume.local_bricks(view.me) {
+                let Some(running) = self.brick(&volume.name, &brick.path) else { continue };
+                let (_, file) = self.start_note(fixed, &brick.path);
+                let note = self.host.text_of(&file, NOTE_BYTES_MAX).await;
+                let Some(noted) = note.strip_prefix(&format!("{} ", running.pid)) else { continue };
+                if self.value_now(fixed, volume, at).await.is_some_and(|now| now != noted) {
+                    found.push(BrickKey::new(&volume.name, &brick.path));
+                }
+            }
+        }
+        found
+    }
+}
