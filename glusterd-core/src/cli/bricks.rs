@@ -8,7 +8,7 @@ use super::hosts::{HostTable, confirm_host};
 use super::second_names::refuse_second_names;
 use crate::host::BrickPlace;
 use crate::model::{
-    Brick, BrickRef, BrickSpec, NodeId, PeerState, Refusal, SNAPSHOT_MOUNTS, is_volfile_word,
+    Brick, BrickRef, BrickSpec, NodeId, PeerState, Refusal, is_in_snapshot_mounts, is_volfile_word,
     strip_dash_path,
 };
 use crate::ops::{CheckBricks, CheckedBricks, NodeError, PlanContext};
@@ -113,10 +113,7 @@ impl<'a> WantedBricks<'a> {
             )));
         }
         // The daemon mounts these file systems only while their own bricks are in a volume, and removes them afterwards.
-        let is_inside = |brick: &&BrickSpec| {
-            let path = brick.path.strip_prefix("/var").unwrap_or(&brick.path);
-            path.strip_prefix(SNAPSHOT_MOUNTS).is_some_and(|rest| rest.starts_with('/'))
-        };
+        let is_inside = |brick: &&BrickSpec| is_in_snapshot_mounts(&brick.path);
         if let Some(brick) =
             self.bricks.iter().find(is_inside).filter(|_| self.instead_of.is_none())
         {

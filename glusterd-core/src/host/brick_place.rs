@@ -7,6 +7,8 @@ use super::former_files::{
 };
 use super::fs::{BrickFs, RealFs};
 use super::heal_index::blamed_copies;
+use super::mount_table::also_shown_below;
+use crate::model::{SNAPSHOT_MOUNTS, is_in_snapshot_mounts};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::io;
@@ -49,6 +51,25 @@ pub struct BrickPlace {
     /// The node cannot tell by itself that the brick's host name leads to it from elsewhere.
     #[serde(default)]
     pub is_host_in_doubt: bool,
+}
+
+/// The daemon removes the file system of a snapshot, a clone or a restored volume together with that. `path`: as it was given. One that
+/// names the daemon's own mount is judged by the command, which knows whose brick it is.
+///
+/// # Errors
+/// The brick would lie on such a file system, by a link or a second mount.
+pub(super) fn refuse_snapshot_file_system(path: &str, place: &BrickPlace) -> Result<(), String> {
+    if is_in_snapshot_mounts(path) {
+        return Ok(());
+    }
+    let info = std::fs::read("/proc/self/mountinfo")
+        .map_err(|error| format!("/proc/self/mountinfo cannot be read: {error}"))?;
+    match also_shown_below(&String::from_utf8_lossy(&info), &place.real_path, SNAPSHOT_MOUNTS) {
+        None => Ok(()),
+        Some(mount) => Err(format!(
+            "{path} would lie on the file system of a snapshot ({mount}), which is deleted with the volume that it was made for"
+        )),
+    }
 }
 
 /// Where a directory of this machine lies.

@@ -1,6 +1,7 @@
 //! The machine's mount table.
 
 use std::io;
+use std::path::Path;
 
 /// One line of the mount table.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +43,25 @@ pub(super) fn mounted_folder(info: &str, dir: &str) -> Option<String> {
     })
 }
 
+/// The mount below the folder `top` that shows `path` too, wherever that is mounted. `path` has no symbolic links; `info` as above.
+pub(super) fn also_shown_below(info: &str, path: &str, top: &str) -> Option<String> {
+    let mount = |line: &str| {
+        let mut words = line.split(' ').skip(2).map(unescape);
+        Some((words.next()?, words.next()?, words.next()?))
+    };
+    let mounts = Vec::from_iter(info.lines().filter_map(mount));
+    let over = mounts.iter().filter(|(.., at)| Path::new(path).starts_with(at));
+    let (own_device, own_folder, own_place) = over.max_by_key(|(.., at)| at.len())?;
+    let inside = Path::new(own_folder).join(Path::new(path).strip_prefix(own_place).ok()?);
+    let found = mounts.iter().find(|(device, folder, at)| {
+        at != top
+            && Path::new(at).starts_with(top)
+            && device == own_device
+            && inside.starts_with(folder)
+    });
+    found.map(|(.., at)| at.clone())
+}
+
 pub(super) fn lines(table: &str) -> impl Iterator<Item = MountLine> {
     let line = |line: &str| {
         let mut words = line.split(' ').map(unescape);
@@ -79,6 +99,22 @@ mod tests {
 
     const TABLE: &str = "rootfs / rootfs rw 0 0\n/dev/a / ext4 rw,relatime 0 0\n\
                          tmpfs /with\\040blank tmpfs rw 0 0\nbad\n";
+
+    #[test]
+    fn other_ways_into_a_mount() {
+        let info = "1 0 8:1 / / rw\n2 1 0:40 /data /bricks rw\n3 1 0:40 /snapshots/a /top/a rw\n4 1 0:40 / /whole rw\n\
+                    5 1 253:3 / /top/b rw\n6 1 253:3 /brick /bound rw\n7 1 8:1 / /top rw\n";
+        for (path, want) in [
+            ("/srv/b", None),
+            ("/bricks/snapshots/a", None),
+            ("/whole/snapshots/ab", None),
+            ("/whole/snapshots/a/b", Some("/top/a")),
+            ("/bound/b", Some("/top/b")),
+            ("/top/b/c", Some("/top/b")),
+        ] {
+            assert_eq!(also_shown_below(info, path, "/top").as_deref(), want, "{path}");
+        }
+    }
 
     #[test]
     fn lines_and_escapes() {

@@ -4,7 +4,7 @@ use super::brick_dir::{
     BrickReady, MarkBrick, PrepareBrick, StartBrick, VolumeIdCheck, check, check_start,
     check_volume_id, mark_for_good, unmark,
 };
-use super::brick_place::{BrickPlace, place};
+use super::brick_place::{BrickPlace, place, refuse_snapshot_file_system};
 use super::error_text::reason;
 use super::event::{EVENTS_PORT, RejectionPace};
 use super::files::{self, blocking};
@@ -62,6 +62,7 @@ impl Host for RealHost {
                 let (host, path, why) = (&ask.host, &ask.path, reason(&err));
                 format!("Failed to examine brick {host}:{path}. Reason : {why}")
             })?;
+            refuse_snapshot_file_system(&ask.path, &place)?;
             Ok(BrickPlace { warning, ..place })
         })
         .await

@@ -9,6 +9,12 @@ pub const SNAPSHOT_MOUNTS: &str = "/run/gluster/snaps";
 /// Where the top of a btrfs is mounted for a moment, to make or remove a snapshot.
 pub const BTRFS_MOUNTS: &str = "/run/gluster/btrfs";
 
+/// Whether a path is written as one below [`SNAPSHOT_MOUNTS`].
+pub fn is_in_snapshot_mounts(path: &str) -> bool {
+    let path = path.strip_prefix("/var").unwrap_or(path);
+    path.strip_prefix(SNAPSHOT_MOUNTS).is_some_and(|rest| rest.starts_with('/'))
+}
+
 /// `HOST:/absolute/path` as the user typed it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, derive_more::Display)]
 #[display("{}:{}", self.host, self.path)]

@@ -334,6 +334,13 @@ fn no_brick_is_made_among_the_mounts_of_snapshots() {
     sandbox.sh("mkdir -p /run/gluster/snaps/c/brick1");
     let done = sandbox.gluster("volume create v node1:/var/run/gluster/snaps/c/brick1/v force");
     assert!(done.err.contains("would lie on the file system of a snapshot"), "{done:?}");
+    let other_ways = "cd /run/gluster/snaps/c && mount -t tmpfs clone brick1 && mkdir /srv/b/bound && \
+                      mount --bind brick1 /srv/b/bound && ln -s $PWD/brick1 /srv/b/link";
+    assert_eq!(sandbox.sh(other_ways).exit, 0);
+    for way in ["bound", "link"] {
+        let done = sandbox.gluster(&format!("volume create v node1:/srv/b/{way}/v force"));
+        assert!(done.err.contains("would lie on the file system of a snapshot"), "{done:?}");
+    }
 }
 
 /// Whichever of the two volumes has begun the process, the other one runs on in it.
