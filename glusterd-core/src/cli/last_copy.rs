@@ -9,7 +9,8 @@ use super::restarted::await_returning_mounts;
 use crate::host::FragmentVersions;
 use crate::model::{Brick, Kind, Layout, NodeId, Refusal, Status, Volume, daemon_port};
 use crate::ops::{
-    ContactPort, FindMounts, FindUnhealed, GetFragmentVersions, GetStatus, PlanContext, Responses,
+    ContactPort, FindMounts, FindUnhealed, GetFragmentVersions, GetStatus, NodeError, PlanContext,
+    Responses,
 };
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -257,13 +258,32 @@ pub async fn refuse_needed_fragments(
     status: &PoolStatus,
     at: usize,
 ) -> Result<(), Refusal> {
+    let why = match find_needed_fragment(cx, volume, status, at).await {
+        Ok(None) => return Ok(()),
+        Ok(Some(gfid)) => format!(
+            "has fragments without which files cannot be read until they are healed, as <gfid:{gfid}>; a new brick that stays \
+             empty needs 'gluster volume heal {} full'",
+            volume.name
+        ),
+        Err(error) => format!("may have fragments that are needed ({})", error.text()),
+    };
+    Err(refusal(volume, &volume.bricks[at], &why))
+}
+
+/// The gfid of such a file.
+pub(super) async fn find_needed_fragment(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    status: &PoolStatus,
+    at: usize,
+) -> Result<Option<Uuid>, NodeError> {
     let (layout, leaving) = (&volume.layout, &volume.bricks[at]);
     if layout.kind != Kind::Disperse {
-        return Ok(());
+        return Ok(None);
     }
     let runs = |brick: &Brick| status.is_online(brick) == Some(true);
     if !runs(leaving) {
-        return Ok(());
+        return Ok(None);
     }
     let set = set_of(volume, at).map(|(_, brick)| brick);
     let staying: Vec<&Brick> = set.filter(|it| it.id != leaving.id && runs(it)).collect();
@@ -276,26 +296,17 @@ pub async fn refuse_needed_fragments(
             tokio::time::sleep(PAUSE).await;
         }
         let (node, asked) = ask(leaving, suspects);
-        let own = cx.ask(node, asked).await.map_err(|error| {
-            let why = format!("may have fragments that are needed ({})", error.text());
-            refusal(volume, leaving, &why)
-        })?;
+        let own = cx.ask(node, asked).await?;
         let asked = staying.iter().map(|brick| ask(brick, Some(own.keys().copied().collect())));
         let answers = cx.ask_each(asked.collect()).await;
         let others: Vec<_> = answers.into_iter().filter_map(|(_, answer)| answer.ok()).collect();
         let needed = needed_fragments(&own, &others, layout);
         if needed.is_empty() {
-            return Ok(());
+            return Ok(None);
         }
         suspects = Some(needed);
     }
-    let gfid = suspects.into_iter().flatten().next().unwrap_or_default();
-    let why = format!(
-        "has fragments without which files cannot be read until they are healed, as <gfid:{gfid}>; a new brick that stays \
-         empty needs 'gluster volume heal {} full'",
-        volume.name
-    );
-    Err(refusal(volume, leaving, &why))
+    Ok(suspects.into_iter().flatten().next())
 }
 
 /// The files of which `others`, the bricks of the set that run and answer, have too few fragments like those in `own`; but
@@ -343,7 +354,7 @@ fn refusal(volume: &Volume, leaving: &Brick, why: &str) -> Refusal {
     Refusal::staged(format!(
         "Brick {brick} {why}. Start all bricks (gluster volume start {name} force) and wait until 'gluster volume heal \
          {name} info' lists nothing; files in split-brain need your decision. To give up what only this brick has, stop \
-         it while the volume is started: gluster volume reset-brick {name} {brick} start"
+         it while the volume is started, by giving this twice: gluster volume reset-brick {name} {brick} start"
     ))
 }
 

@@ -64,6 +64,7 @@ mod stats;
 mod status;
 mod status_rows;
 mod stop;
+mod stopped_copy;
 mod sync;
 mod system;
 mod table;

@@ -7,7 +7,7 @@
 //! `glusterd_brick_op_prerequisites` (v10.3).
 
 use super::bricks::{PlacedBrick, WantedBricks};
-use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, blamed, handler_volume};
+use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, handler_volume};
 use super::compression::refuse_compression;
 use super::corrupted_files::refuse_last_intact;
 use super::former_bricks::{
@@ -24,8 +24,9 @@ use super::missing_mounts::{
 use super::motion::refuse_former_task;
 use super::replacement_marks::{mark_replacement, mark_reset};
 use super::replication::refuse_while_replicating;
+use super::stopped_copy::stop_for_reset;
 use crate::model::{Brick, BrickSpec, DefragStatus, Kind, Refusal, Volume, overlaps};
-use crate::ops::{Access, Commit, JoiningBricks, Operation, PlanContext, RetireBrick};
+use crate::ops::{Access, Commit, JoiningBricks, Operation, PlanContext};
 use crate::rpc::Dict;
 use crate::supervise::lost_disk;
 use async_trait::async_trait;
@@ -253,18 +254,7 @@ impl ReplaceBrick {
         let at = self.source(volume, found)?;
         let old = &volume.bricks[at];
         if self.action == ReplaceAction::ResetStart {
-            // Bricks outlive their daemon and its session, and after a success somebody pulls the disk.
-            if !cx.view.alive.contains(&old.node) {
-                return Err(Refusal::handler(format!(
-                    "{},is not connected at the moment.",
-                    old.host
-                )));
-            }
-            await_mounts_at_sets(cx, volume, &[at]).await;
-            let retire = RetireBrick { volume: self.volume.clone(), path: old.path.clone() };
-            let retired = cx.ask(old.node, retire).await;
-            retired.map_err(|error| blamed(cx.view, old.node, &error, PRE_VALIDATION))?;
-            return Ok(None);
+            return stop_for_reset(cx, volume, at).await.map(|()| None);
         }
         refuse_former_task(cx, volume).await?;
         await_stranded_mounts(cx, volume).await;

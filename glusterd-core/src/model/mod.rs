@@ -46,7 +46,7 @@ pub use peer::{
 };
 pub use quota::{LimitKind, QUOTA_LIMITS_MAX, QuotaLimit, QuotaList};
 pub use quoted::quoted;
-pub use refusal::{Refusal, errno};
+pub use refusal::{CONFIRMATION_TIME, Refusal, errno};
 pub use release::Release;
 pub use rename::HostRename;
 pub use replication::{ReplicationSession, ReplicationState, SecondaryVolume, is_misread_switch};

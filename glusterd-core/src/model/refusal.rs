@@ -1,5 +1,8 @@
 //! A "no" for the user.
 
+/// A command that was refused with a warning goes on if it is given again within this time.
+pub const CONFIRMATION_TIME: std::time::Duration = std::time::Duration::from_secs(300);
+
 /// The text goes out as it stands: scripts match it. `ret` and `errno` are the reply's
 /// `op_ret` and `op_errno`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@
 //! its bricks and its daemons go on as last known until an administrator decides. A node without bricks of it keeps the
 //! later state as well, since mounts get their volfiles there.
 
-use crate::model::{SnapshotName, Volume, VolumeId, VolumeName, VolumeSnapshot};
+use crate::model::{CONFIRMATION_TIME, SnapshotName, Volume, VolumeId, VolumeName, VolumeSnapshot};
 use crate::store::View;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,9 +15,6 @@ use tokio::time::Instant;
 /// A master that has just started may be behind for a moment. Past this, only `volume start` decides for what the
 /// store has, or an administrator whom the next start asks: versions that are counted on from an earlier state say nothing.
 pub const CATCH_UP_TIME: Duration = Duration::from_secs(10);
-
-/// A start that was refused for a kept volume decides if it is given again within this time.
-const CONFIRMATION_TIME: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Debug)]
 struct Kept {

@@ -5,7 +5,7 @@
 use super::node::{LocalNode, no_such_volume};
 use super::request::{
     CallService, FindConflict, FindLackingAttribute, FindLackingNames, FindOpenFile, FindPresent,
-    FindUnhealed, GetFragmentVersions, ListEntries, ResumeBrick, SuspendBrick,
+    FindUnhealed, GetFragmentVersions, ListEntries, ResumeBrick, RetireBrick, SuspendBrick,
 };
 use super::response::RebalanceState;
 use crate::host::{EntryPage, FragmentVersions, VolumeIdCheck};
@@ -26,9 +26,14 @@ const CALL_BOUND: Duration = Duration::from_secs(30);
 const FIND_BOUND: Duration = Duration::from_secs(10);
 
 impl LocalNode {
-    pub(super) async fn retire_brick(&self, volume: &str, path: &str) -> Result<(), Refusal> {
-        let volume = VolumeName::parse(volume).ok_or_else(no_such_volume)?;
-        let retired = self.supervisor.retire_brick(&self.store.view(), &volume, path).await;
+    pub(super) async fn retire_brick(&self, asked: &RetireBrick) -> Result<(), Refusal> {
+        let volume = VolumeName::parse(&asked.volume).ok_or_else(no_such_volume)?;
+        if let Some(warning) = &asked.warning
+            && !self.supervisor.confirm_stop(&volume, &asked.path)
+        {
+            return Err(Refusal::staged(warning));
+        }
+        let retired = self.supervisor.retire_brick(&self.store.view(), &volume, &asked.path).await;
         retired.map_err(Refusal::staged)
     }
 

@@ -169,8 +169,8 @@ requests! {{
     ChangeIdentity: ChangeIdentity { node: Uuid, } -> ();
     /// How far is the volume's rebalance process? With `stop` it ends after the file it moves.
     Rebalance: AskRebalance { volume: String, stop: bool, } -> RebalanceState;
-    /// Stop this brick of a started volume until it is put back.
-    RetireBrick: RetireBrick { volume: String, path: String, } -> ();
+    /// Stop this brick of a started volume until it is put back. With a `warning` the first request is refused in these words.
+    RetireBrick: RetireBrick { volume: String, path: String, warning: Option<String>, } -> ();
     /// Stop this brick, whose place another one takes; if none does it starts again by itself.
     SuspendBrick: SuspendBrick { volume: String, path: String, } -> ();
     /// The brick that was suspended keeps its place: start it.

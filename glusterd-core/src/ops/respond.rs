@@ -67,7 +67,7 @@ impl LocalNode {
             NodeRequest::AwaitGone(r) => response(r, self.await_gone(r, until).await),
             // Data and bricks that move.
             NodeRequest::Rebalance(r) => response(r, self.rebalance(&r.volume, r.stop).await),
-            NodeRequest::RetireBrick(r) => response(r, self.retire_brick(&r.volume, &r.path).await),
+            NodeRequest::RetireBrick(r) => response(r, self.retire_brick(r).await),
             NodeRequest::SuspendBrick(r) => response(r, self.suspend_brick(r).await),
             NodeRequest::ResumeBrick(r) => response(r, self.resume_brick(r).await),
             NodeRequest::MarkEmpty(r) => response(r, self.mark_empty(&r.paths).await),

@@ -11,7 +11,7 @@ use super::record::{BrickKey, BrickRecord, Running, State, bricks_of};
 use super::service::has_bitrot;
 use super::supervisor::Supervisor;
 use crate::host::OperatorEvent;
-use crate::model::{Brick, Volume, VolumeName};
+use crate::model::{Brick, CONFIRMATION_TIME, Volume, VolumeName};
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
 use crate::rpc::client::CallError;
@@ -286,6 +286,18 @@ impl Supervisor {
             (record.state, record.retry, record.is_retired) = (State::Dead, None, true);
         });
         Ok(())
+    }
+
+    /// Notes that an administrator is warned of the brick's stop, unless that has just happened: then it is confirmed.
+    pub fn confirm_stop(&self, volume: &VolumeName, path: &str) -> bool {
+        let mut warned = self.warned_stops.lock();
+        warned.retain(|_, at| at.elapsed() < CONFIRMATION_TIME);
+        let key = BrickKey::new(volume, path);
+        let is_confirmed = warned.remove(&key).is_some();
+        if !is_confirmed {
+            warned.insert(key, tokio::time::Instant::now());
+        }
+        is_confirmed
     }
 
     /// Whether the brick is down because [`Supervisor::retire_brick`] has stopped it.

@@ -91,6 +91,8 @@ pub struct Supervisor {
     pub(super) disk_reads: DiskReads,
     /// The process and the pid file of each such brick, by its path.
     pub(super) unanswered_stops: Mutex<HashMap<String, (Running, String)>>,
+    /// When the stop of a brick was refused with a warning.
+    pub(super) warned_stops: Mutex<BTreeMap<BrickKey, tokio::time::Instant>>,
     /// The last time that a brick has left a shared process, by its pid.
     pub(super) detaches: Mutex<HashMap<i32, Detach>>,
     /// A folder is mounted or unmounted by one task at a time: a snapshot and the volume that is restored from it have the same.
@@ -139,6 +141,7 @@ impl Supervisor {
             signers: Mutex::default(),
             disk_reads: DiskReads::default(),
             unanswered_stops: Mutex::default(),
+            warned_stops: Mutex::default(),
             detaches: Mutex::default(),
             mounting: Turns::default(),
             barriers: Mutex::default(),

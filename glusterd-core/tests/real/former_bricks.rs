@@ -18,6 +18,14 @@ pub fn refused(field: &Field, line: &str, words: &str) {
     assert!(done.exit != 0 && done.err.contains(words), "{line}: {done:?}");
 }
 
+/// Stops a brick that has files which no other one has. `brick`: `VOLUME HOST:PATH`.
+#[track_caller]
+pub fn stop_needed(field: &Field, brick: &str) {
+    let line = format!("volume reset-brick {brick} start");
+    refused(field, &line, "no other brick serves in full");
+    field.must(2, &line);
+}
+
 pub fn with_mounted(create: &str) -> Field {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);
     field.must(1, create);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::field::{Backend, CLIENT, FLOATING, Field, Plan, SETTLE};
-use super::former_bricks::{must, refused, with_mounted};
+use super::former_bricks::{must, refused, stop_needed, with_mounted};
 use super::sandbox::{Kind, Sandbox};
 use super::writer::Writer;
 
@@ -271,7 +271,7 @@ fn a_copy_that_the_others_cannot_stand_in_for_stays() {
         field.must(1, "volume status v node2:/srv/b/v --xml").contains("<status>0</status>")
     });
     refused(remove, unhealed);
-    field.must(1, "volume reset-brick v node2:/srv/b/v start");
+    stop_needed(&field, "v node2:/srv/b/v");
     field.must(1, remove);
 }
 
@@ -483,6 +483,7 @@ fn a_brick_that_is_down_stands_in_for_none() {
         );
         let done = field.gluster(1, &replace);
         assert!(done.exit != 0 && done.err.contains(why), "{done:?}");
+        stop_needed(&field, &format!("{name} node1:/srv/b/{name}"));
     }
 }
 

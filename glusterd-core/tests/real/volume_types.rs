@@ -1,7 +1,7 @@
 //! Changes of bricks in volumes with an arbiter or with fragments, where rules for plain copies do not fit.
 
 use super::field::{Backend, Field, Plan, SETTLE};
-use super::former_bricks::{delete, must, refused, with_mounted};
+use super::former_bricks::{delete, must, refused, stop_needed, with_mounted};
 
 const DISPERSED: &str = "volume create v disperse 3 redundancy 1 node{1,2,3}:/srv/b/v force";
 const COPIES: &str = "volume create v replica 3 node{1,2,3}:/srv/b/v force";
@@ -21,7 +21,7 @@ fn an_arbiter_stays_that_alone_knows_a_copy_to_be_behind() {
     field.must(1, "volume reset-brick v node1:/srv/b/v start");
     must(&field.client, "echo y > /mnt/m/probe && umount /mnt/m");
     field.must(1, "volume start v force");
-    field.must(1, "volume reset-brick v node2:/srv/b/v start");
+    stop_needed(&field, "v node2:/srv/b/v");
     let replace = "volume replace-brick v node3:/srv/b/v node3:/srv/b/w commit force";
     for command in ["volume remove-brick v replica 2 node3:/srv/b/v force", replace] {
         refused(&field, command, "not healed on node1:/srv/b/v yet");

@@ -144,6 +144,9 @@ pub struct BrickOnOtherDisk {
 }
 
 /// Give a brick another disk at the same place, as 'gluster volume reset-brick'
+///
+/// `start` is refused once for a brick with files that no other brick serves in full. Do not repeat it without reading the reason: the second
+/// request within five minutes stops the brick.
 #[utoipa::path(post, path = "/volumes/{name}/reset-brick", tag = "bricks", operation_id = "reset_brick",
     params(("name" = String, Path), IfMatch),
     request_body = BrickOnOtherDisk,
