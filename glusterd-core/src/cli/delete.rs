@@ -4,11 +4,13 @@
 
 use super::common::{self, CommandArgs};
 use super::exports::deleted_export;
-use crate::model::Refusal;
-use crate::ops::{Access, CommandHooks, Commit, Operation, PlanContext};
+use crate::model::{Refusal, Volume, daemon_port};
+use crate::ops::{Access, CommandHooks, Commit, ContactPort, Operation, PlanContext};
 use crate::rpc::Dict;
 use crate::store::Edit;
 use async_trait::async_trait;
+use futures_util::future::join_all;
+use std::collections::BTreeSet;
 
 /// DELETE_VOLUME.
 pub struct DeleteVolume {
@@ -19,6 +21,15 @@ impl DeleteVolume {
     pub fn parse(dict: &Dict) -> Result<DeleteVolume, Refusal> {
         Ok(DeleteVolume { volume: CommandArgs(dict).volname()? })
     }
+}
+
+/// Whether a daemon listens on a machine with bricks of the volume. One without a session, as stock's is, would serve it on.
+async fn has_daemon(cx: &PlanContext<'_>, volume: &Volume) -> bool {
+    let hosts = BTreeSet::from_iter(volume.bricks.iter().map(|brick| &brick.host));
+    let contact =
+        |host: &String| cx.ask_here(ContactPort { host: host.clone(), port: daemon_port() });
+    let answers = join_all(hosts.into_iter().map(contact)).await;
+    answers.into_iter().any(|accepts| accepts.is_ok_and(|it| it.is_some()))
 }
 
 #[async_trait]
@@ -43,7 +54,8 @@ impl Operation for DeleteVolume {
                 self.volume
             )));
         }
-        if cx.view.others().any(|peer| !cx.view.alive.contains(&peer.id)) {
+        let is_any_down = cx.view.others().any(|peer| !cx.view.alive.contains(&peer.id));
+        if is_any_down && (!cx.view.is_out_of_reach(volume) || has_daemon(cx, volume).await) {
             return Err(Refusal::staged("Some of the peers are down"));
         }
         common::put_id(cx.view, &self.volume, reply);

@@ -107,10 +107,15 @@ impl DetachPeer {
              attempt the peer detach again.",
             self.host
         );
-        if let Some(whole) = volumes.find(|volume| volume.bricks.iter().all(is_there)) {
-            let name = &whole.name;
+        let whole =
+            volumes.clone().find(|it| it.bricks.iter().all(is_there)).map(|it| (it, "there"));
+        let lost = volumes
+            .find(|it| it.bricks.iter().any(is_there) && view.is_out_of_reach(it))
+            .map(|it| (it, "on nodes that are away"));
+        if let Some((volume, place)) = whole.or(lost) {
+            let name = &volume.name;
             text += &format!(
-                " All bricks of volume {name} are there: if its files are not needed any more, \
+                " All bricks of volume {name} are {place}: if its files are not needed any more, \
                  'gluster volume delete {name}' removes it."
             );
         }

@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use uuid::Uuid;
 
+const DETACH: u32 = 2;
 const CREATE: u32 = 4;
 const DELETE: u32 = 7;
 const START: u32 = 8;
@@ -153,6 +154,47 @@ fn every_node_serves_the_whole_pool() {
     done(simple(&pool, 0, DELETE, "v"));
     pool.settle();
     assert_eq!(pool.faults(), [""; 0]);
+}
+
+/// `peer detach` is refused for such a volume, and advises to delete it.
+#[test]
+fn a_volume_is_deleted_whose_nodes_are_all_away() {
+    let mut pool = formed(4, 3);
+    for (volume, bricks) in
+        [("lost", "h3:/bricks/lost h4:/bricks/lost"), ("kept", "h1:/bricks/kept h3:/bricks/kept")]
+    {
+        let pairs = [
+            ("volname", volume),
+            ("count", "2"),
+            ("type", "0"),
+            ("transport", "tcp"),
+            ("bricks", bricks),
+            ("force", "0"),
+        ];
+        done(pool.begin(0, CREATE, &pairs));
+    }
+    done(simple(&pool, 0, START, "lost"));
+    let has_brick =
+        |pool: &Pool| pool.nodes[2].machine.processes().iter().any(|it| it.has("/bricks/lost"));
+    [2, 3].into_iter().for_each(|at| pool.kill(at));
+    assert!(has_brick(&pool));
+    pool.until("both deaths are seen", |pool| {
+        pool.peers(0).values().filter(|up| **up).count() == 1
+    });
+    let detach = [("hostname", "h4"), ("port", "24007"), ("flags", "1")];
+    let advice = pool.begin(0, DETACH, &detach).wait().unwrap().unwrap_err().text;
+    assert!(advice.ends_with("'gluster volume delete lost' removes it."), "{advice}");
+    refused(simple(&pool, 0, DELETE, "kept").wait().unwrap(), 30800, "Some of the peers are down");
+    done(simple(&pool, 0, STOP, "lost"));
+    // As if stock's daemon ran there, which has no session.
+    pool.nodes[0].machine.set_reachable("h3", true);
+    refused(simple(&pool, 0, DELETE, "lost").wait().unwrap(), 30800, "Some of the peers are down");
+    ["h3", "h4"].into_iter().for_each(|host| pool.nodes[0].machine.set_reachable(host, false));
+    done(simple(&pool, 0, DELETE, "lost"));
+    done(pool.begin(0, DETACH, &detach));
+    // A node that comes back after all ends its brick.
+    pool.start(2);
+    pool.until("the brick has ended", |pool| !has_brick(pool));
 }
 
 /// A daemon killed while it takes another one in: either both are one pool afterwards or both are
