@@ -149,45 +149,64 @@ fn plan(view: &View, old: &str, new: &str) -> Result<ReplacementPlan, Refusal> {
     let mut steps = Vec::from_iter(to.is_none().then(|| GivenCommand::probing(new)));
     for volume in view.volumes.values() {
         for (_, brick) in volume.local_bricks(from) {
-            if volume.layout.leaf() == 1 {
-                return no(format!(
-                    "{} has files on {} alone. With {old} running: 'gluster volume add-brick {}' with a brick \
-                     of {new}, then 'gluster volume remove-brick' moves them",
-                    volume.name,
-                    brick.spec(),
-                    volume.name
-                ));
-            }
-            if brick.mount.is_some() {
-                return no(format!(
-                    "{} came out of a snapshot: 'gluster volume replace-brick' puts it where you want it",
-                    brick.spec()
-                ));
-            }
-            if !is_whole_without(volume, from) {
-                return no(format!(
-                    "{} has files of which {old} alone keeps enough copies: 'gluster volume replace-brick' moves \
-                     its bricks one by one, each after the last one is healed",
-                    volume.name
-                ));
-            }
-            let mut sets = volume.bricks.chunks(volume.layout.leaf());
-            let set = sets.find(|set| set.contains(brick)).unwrap_or_default();
-            if let Some(other) = set.iter().find(|other| Some(other.node) == to) {
-                return no(format!(
-                    "{new} has {} already, of the same set of {} as {}: both would be lost with one machine. 'gluster volume \
-                     replace-brick' puts the brick where you want it",
-                    other.spec(),
-                    volume.name,
-                    brick.spec()
-                ));
-            }
+            check_brick(volume, brick, old, new, to)?;
             steps.push(replaced(volume.name.as_str(), brick, new));
         }
     }
     let obstacle = obstacle(view, old, from);
     steps.extend(obstacle.is_none().then(|| GivenCommand::detaching(old, true)));
     Ok(ReplacementPlan { steps, obstacle })
+}
+
+/// Whether the brick of the node `old` can be replaced by one on `new`, which is the member `to`.
+fn check_brick(
+    volume: &Volume,
+    brick: &Brick,
+    old: &str,
+    new: &str,
+    to: Option<NodeId>,
+) -> Result<(), Refusal> {
+    let no = |text: String| Err(Refusal::staged(text));
+    if volume.layout.leaf() == 1 {
+        return no(format!(
+            "{} has files on {} alone. With {old} running: 'gluster volume add-brick {}' with a brick \
+             of {new}, then 'gluster volume remove-brick' moves them",
+            volume.name,
+            brick.spec(),
+            volume.name
+        ));
+    }
+    if brick.mount.is_some() {
+        return no(format!(
+            "{} came out of a snapshot: 'gluster volume replace-brick' puts it where you want it",
+            brick.spec()
+        ));
+    }
+    if !is_whole_without(volume, brick.node) {
+        return no(format!(
+            "{} has files of which {old} alone keeps enough copies: 'gluster volume replace-brick' moves \
+             its bricks one by one, each after the last one is healed",
+            volume.name
+        ));
+    }
+    if !volume.is_started() {
+        return no(format!(
+            "No brick of {0} can be replaced before 'gluster volume start {0} force'",
+            volume.name
+        ));
+    }
+    let mut sets = volume.bricks.chunks(volume.layout.leaf());
+    let set = sets.find(|set| set.contains(brick)).unwrap_or_default();
+    if let Some(other) = set.iter().find(|other| Some(other.node) == to) {
+        return no(format!(
+            "{new} has {} already, of the same set of {} as {}: both would be lost with one machine. 'gluster volume \
+             replace-brick' puts the brick where you want it",
+            other.spec(),
+            volume.name,
+            brick.spec()
+        ));
+    }
+    Ok(())
 }
 
 /// No member goes that has bricks of snapshots, or a thin arbiter.
@@ -345,6 +364,14 @@ mod tests {
         let replace = "volume replace-brick v other:/b new:/b commit force";
         assert_eq!(words, ["peer probe new", replace]);
         assert!(plan.obstacle.unwrap().ends_with("'gluster snapshot delete s'"));
+    }
+
+    #[test]
+    fn a_stopped_volume_is_named_before_the_first_step() {
+        let mut stopped = volume("v", &["/a", "/b"]);
+        (stopped.bricks[1].node, stopped.status) = (OTHER, crate::model::Status::Stopped);
+        let no = plan(&with_other(view(vec![stopped])), "other", "new").unwrap_err();
+        assert!(no.text.ends_with("'gluster volume start v force'"), "{no:?}");
     }
 
     #[test]
