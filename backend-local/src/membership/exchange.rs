@@ -1,12 +1,12 @@
 //! Replaces the store in a directory by another one, as a whole.
 //!
 //! The new files are prepared in a folder of their own, and one rename decides for them. If the process dies after
-//! that, the next opening finishes the work. The replaced store is kept until the next time:
+//! that, the next opening finishes the work. The replaced store is kept until another one with data is replaced:
 //!
 //! | folder | holds |
 //! |---|---|
 //! | `next.new` | files that are being prepared |
-//! | `next` | files that are to be moved into the directory; an empty file `moved` if `before` is complete |
+//! | `next` | files that are to be moved into the directory; an empty file `moved` if `before` is complete, and `discard` if `before` stays as it is |
 //! | `before` | the replaced store, for administrators |
 
 use crate::consensus::directory::{remove_if_there, replace_file};
@@ -22,12 +22,15 @@ pub const JOINED: &str = "joined";
 /// Empty; in the directory of a node that was removed from its pool while it was away, until its daemon has a pool of
 /// its own.
 pub const REMOVED: &str = "removed";
+/// Only masters have it.
+const DATA: &str = "store.redb";
 /// The files of a store.
-const NAMES: [&str; 6] = ["store.redb", "snapshot", "pool", KNOWN_KEYS, JOINED, REMOVED];
+const NAMES: [&str; 6] = [DATA, "snapshot", "pool", KNOWN_KEYS, JOINED, REMOVED];
 const PREPARED: &str = "next.new";
 const DECIDED: &str = "next";
 const BEFORE: &str = "before";
 const MOVED: &str = "moved";
+const DISCARD: &str = "discard";
 
 /// Makes an empty folder for the new files.
 ///
@@ -44,7 +47,11 @@ pub fn prepare(dir: &Path) -> io::Result<PathBuf> {
 /// # Errors
 /// The file system's; nothing has changed.
 pub fn decide(dir: &Path) -> io::Result<()> {
-    empty(&dir.join(BEFORE))?;
+    // A node that goes over to a forced store may hear a moment later that it was removed from it.
+    match !dir.join(DATA).try_exists()? && dir.join(BEFORE).join(DATA).try_exists()? {
+        true => replace_file(&dir.join(PREPARED), DISCARD, b"")?,
+        false => empty(&dir.join(BEFORE))?,
+    }
     for entry in fs::read_dir(dir.join(PREPARED))? {
         File::open(entry?.path())?.sync_all()?;
     }
@@ -87,8 +94,12 @@ pub fn finish(dir: &Path) -> io::Result<bool> {
         return Ok(false);
     }
     if !is_moved {
+        let is_discarded = next.join(DISCARD).try_exists()?;
         for name in NAMES.iter().filter(|name| dir.join(name).exists()) {
-            fs::rename(dir.join(name), before.join(name))?;
+            match is_discarded {
+                true => fs::remove_file(dir.join(name))?,
+                false => fs::rename(dir.join(name), before.join(name))?,
+            }
         }
         sync(&before)?;
         sync(dir)?;
@@ -211,17 +222,19 @@ mod tests {
         check(dir.path());
     }
 
-    /// What a second exchange keeps is the first one's store, and nothing older among it.
+    /// Nothing of one store is left among the files of another.
     #[test]
-    fn only_the_last_is_kept() {
-        let dir = decided();
-        finish(dir.path()).unwrap();
-        let next = prepare(dir.path()).unwrap();
-        fs::write(next.join("pool"), "newest").unwrap();
-        decide(dir.path()).unwrap();
-        finish(dir.path()).unwrap();
-        assert_eq!(text(dir.path().join("pool")), "newest");
-        assert_eq!(text(dir.path().join(BEFORE).join("pool")), "new");
-        assert!(!dir.path().join(BEFORE).join("store.redb").exists());
+    fn the_last_store_with_data_is_kept() {
+        for (data, kept) in [(None, ["old", "old", "old"]), (Some("new"), ["new", "", "new"])] {
+            let dir = decided();
+            finish(dir.path()).unwrap();
+            data.into_iter().for_each(|data| fs::write(dir.path().join(DATA), data).unwrap());
+            decide_for_none(dir.path()).unwrap();
+            finish(dir.path()).unwrap();
+            let left = Vec::from_iter(NAMES.into_iter().filter(|it| dir.path().join(it).exists()));
+            assert_eq!(left, [REMOVED]);
+            let before = |name| text(dir.path().join(BEFORE).join(name));
+            assert_eq!([DATA, "snapshot", "pool"].map(before), kept);
+        }
     }
 }
