@@ -101,12 +101,18 @@ pub(super) fn remove_tree(path: &str) -> io::Result<()> {
     }
 }
 
-/// `PATH.tmp`, empty. No link leads the text elsewhere, and no pipe makes the daemon wait.
-fn create_beside(path: &str, mode: u32) -> io::Result<(File, String)> {
+/// Has `fill` write `PATH.tmp`, and renames that. No link leads the text elsewhere, and no pipe makes the daemon wait.
+fn write_beside(
+    path: &str,
+    mode: u32,
+    fill: impl FnOnce(&mut File) -> io::Result<()>,
+) -> io::Result<()> {
     let (beside, flags) = (format!("{path}.tmp"), nix::libc::O_NOFOLLOW | nix::libc::O_NONBLOCK);
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(true).mode(mode).custom_flags(flags);
-    Ok((options.open(&beside)?, beside))
+    let written = fill(&mut options.open(&beside)?).and_then(|()| std::fs::rename(&beside, path));
+    // Parts of dumps, each of which has another name, would keep a full disk full.
+    written.inspect_err(|_| drop(std::fs::remove_file(&beside)))
 }
 
 /// Writes in place, and through no link: others may have been first with the name.
@@ -118,9 +124,7 @@ pub(super) fn overwrite(path: &str, bytes: &[u8], mode: u32) -> io::Result<()> {
 
 /// A reader sees the old or the new text.
 pub(super) fn replace(path: &str, bytes: &[u8]) -> io::Result<()> {
-    let (mut file, beside) = create_beside(path, 0o666)?;
-    file.write_all(bytes)?;
-    std::fs::rename(beside, path)
+    write_beside(path, 0o666, |file| file.write_all(bytes))
 }
 
 /// Also through links. A pipe does not make the daemon wait.
@@ -144,10 +148,7 @@ pub(super) fn read_part(path: &str, offset: u64, bytes_max: u64) -> io::Result<(
 
 /// Whatever the power does, the file has the old text or the new one.
 pub(super) fn replace_synced(path: &str, bytes: &[u8]) -> io::Result<()> {
-    let (mut file, beside) = create_beside(path, 0o666)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    std::fs::rename(&beside, path)?;
+    write_beside(path, 0o666, |file| file.write_all(bytes).and_then(|()| file.sync_all()))?;
     let folder = std::path::Path::new(path).parent().unwrap_or(std::path::Path::new("/"));
     File::open(folder)?.sync_all()
 }
@@ -194,11 +195,11 @@ pub(super) fn real_path(path: &str) -> io::Result<String> {
 
 /// A reader sees the old or the new text, and nobody whom the mode keeps out sees any.
 pub(super) fn write_with_mode(path: &str, mode: u32, bytes: &[u8]) -> io::Result<()> {
-    let (mut file, beside) = create_beside(path, 0o600)?;
-    file.write_all(bytes)?;
-    file.set_permissions(Permissions::from_mode(mode & 0o777))?;
-    file.sync_all()?;
-    std::fs::rename(beside, path)
+    write_beside(path, 0o600, |file| {
+        file.write_all(bytes)?;
+        file.set_permissions(Permissions::from_mode(mode & 0o777))?;
+        file.sync_all()
+    })
 }
 
 /// Runs blocking work on a thread of its own.
@@ -251,6 +252,14 @@ mod tests {
         assert!(!Path::new(&path("victim")).exists());
         nix::unistd::mkfifo(path("pipe").as_str(), nix::sys::stat::Mode::S_IRWXU).unwrap();
         assert_eq!(read(&path("pipe"), 9).unwrap(), b"");
+    }
+
+    #[test]
+    fn a_write_that_fails_leaves_nothing() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a").display().to_string();
+        write_beside(&path, 0o600, |_| Err(io::ErrorKind::StorageFull.into())).unwrap_err();
+        assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 0);
     }
 
     #[test]
