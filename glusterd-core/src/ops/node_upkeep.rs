@@ -143,7 +143,11 @@ impl LocalNode {
                 continue;
             }
             let log = self.host.dirs().brick_log(&brick.path);
-            if let Err(error) = self.host.rename(&log, &format!("{log}.{stamp}")).await {
+            let rotated = format!("{log}.{stamp}");
+            // A command in the same second, as from another node's cron, would put an empty log in the place of the whole one.
+            if self.host.read_part(&rotated, 0, 0).await.is_err()
+                && let Err(error) = self.host.rename(&log, &rotated).await
+            {
                 tracing::warn!(log, %error, "log not rotated");
             }
             let Some(process) = self.brick_process(volume, brick).await else { continue };
