@@ -2,6 +2,7 @@
 
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::network;
+use super::operators::finds;
 use super::sandbox::{Kind, Sandbox};
 use super::writer::Writer;
 
@@ -625,6 +626,46 @@ fn no_option_keeps_a_running_brick_from_taking_later_ones() {
     sandbox.must("volume set v debug.trace client");
     sandbox.must("volume set v user.restart-bricks-by-hand on");
     sandbox.must("volume set v features.acl off");
+    finds(&sandbox, &["translators-outdated"], 2);
+    sandbox.must("volume stop v");
+    sandbox.must("volume start v");
+    finds(&sandbox, &[], 0);
+}
+
+/// With the former build each of these values kept the bricks or new mounts from starting, gave new files mode 000, or lost changelogs.
+#[test]
+fn no_option_keeps_a_volume_from_being_used_after_a_restart() {
+    let sandbox = Sandbox::started(Kind::Ours);
+    sandbox.must("volume create v replica 3 node1:/srv/b/{0,1,2} force");
+    sandbox.must("volume set v read-subvolume v-client-2 read-subvolume-index 2 io-cache on");
+    sandbox.must("volume remove-brick v replica 2 node1:/srv/b/2 force");
+    sandbox.must("volume start v");
+    let mounted = sandbox.sh("mount -t glusterfs node1:/v /mnt/m");
+    assert_eq!(mounted.exit, 0, "it reads from a brick that has left: {mounted:?}");
+    let values = [
+        "cluster.data-self-heal open",
+        "performance.cache-min-file-size 1MB",
+        "storage.batch-fsync-mode fsync",
+        "storage.owner-uid 4294967294",
+        "features.lease-lock-recall-timeout -1",
+        "changelog.rollover-time 0",
+    ];
+    let is_taken = |value: &&str| sandbox.gluster(&format!("volume set v {value}")).exit == 0;
+    assert_eq!(Vec::from_iter(values.into_iter().filter(is_taken)), [""; 0]);
+    sandbox.must("volume set v storage.batch-fsync-mode syncfs storage.owner-uid 36");
+}
+
+/// As if another node's cron had given the command in the same second.
+#[test]
+fn a_rotated_log_is_not_replaced() {
+    let sandbox = Sandbox::started(Kind::Ours);
+    sandbox.must("volume create v node1:/srv/b/{0,1} force");
+    sandbox.must("volume start v");
+    let rotated = sandbox.sh(
+        "cd /var/log/glusterfs/bricks && now=$(date +%s) && for at in $(seq $now $((now + 60))); do echo kept > srv-b-0.log.$at; done && \
+         gluster volume log v rotate && ! grep -L kept srv-b-0.log.* | grep . && ls srv-b-1.log.*",
+    );
+    assert_eq!(rotated.exit, 0, "{rotated:?}");
 }
 
 /// The former build cut the file to its first line, and gave it the time of that.
