@@ -35,7 +35,7 @@ pub async fn refuse_unseen_mounts(
 ) -> Result<(), Refusal> {
     let found = match (volume.status, force) {
         (Status::Stopped, false) => first_without_daemon(cx).await,
-        (Status::Stopped, true) => first_that_accepts(cx).await,
+        (Status::Stopped, true) => first_with_daemon(cx, names_of_away(cx)).await,
         _ => None,
     };
     let Some(host) = found else { return Ok(()) };
@@ -46,11 +46,16 @@ pub async fn refuse_unseen_mounts(
     )))
 }
 
-async fn first_that_accepts(cx: &PlanContext<'_>) -> Option<String> {
+/// The first of these hosts at which something listens on the daemon's port.
+pub(super) async fn first_with_daemon<'h>(
+    cx: &PlanContext<'_>,
+    hosts: impl IntoIterator<Item = &'h String>,
+) -> Option<String> {
+    let hosts = Vec::from_iter(hosts);
     let contact =
-        |host: &String| (cx.view.me, ContactPort { host: host.clone(), port: daemon_port() });
-    let answers = cx.ask_each(names_of_away(cx).map(contact).collect()).await;
-    let mut answers = names_of_away(cx).zip(answers);
+        |host: &&String| (cx.view.me, ContactPort { host: (*host).clone(), port: daemon_port() });
+    let answers = cx.ask_each(hosts.iter().map(contact).collect()).await;
+    let mut answers = hosts.into_iter().zip(answers);
     answers.find(|(_, (_, it))| matches!(it, Ok(Some(_)))).map(|(host, _)| host.clone())
 }
 

@@ -2,14 +2,14 @@
 //!
 //! Facts: glusterd-volume-ops.c:1474-1560, 2508 (v10.3).
 
+use super::absent_daemons::first_with_daemon;
 use super::common::{self, CommandArgs};
 use super::exports::deleted_export;
-use crate::model::{Refusal, Volume, daemon_port};
-use crate::ops::{Access, CommandHooks, Commit, ContactPort, Operation, PlanContext};
+use crate::model::{Refusal, Volume};
+use crate::ops::{Access, CommandHooks, Commit, Operation, PlanContext};
 use crate::rpc::Dict;
 use crate::store::Edit;
 use async_trait::async_trait;
-use futures_util::future::join_all;
 use std::collections::BTreeSet;
 
 /// DELETE_VOLUME.
@@ -26,10 +26,7 @@ impl DeleteVolume {
 /// Whether a daemon listens on a machine with bricks of the volume. One without a session, as stock's is, would serve it on.
 async fn has_daemon(cx: &PlanContext<'_>, volume: &Volume) -> bool {
     let hosts = BTreeSet::from_iter(volume.bricks.iter().map(|brick| &brick.host));
-    let contact =
-        |host: &String| cx.ask_here(ContactPort { host: host.clone(), port: daemon_port() });
-    let answers = join_all(hosts.into_iter().map(contact)).await;
-    answers.into_iter().any(|accepts| accepts.is_ok_and(|it| it.is_some()))
+    first_with_daemon(cx, hosts).await.is_some()
 }
 
 #[async_trait]
