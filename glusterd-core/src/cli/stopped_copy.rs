@@ -73,7 +73,13 @@ async fn unhealed_file(cx: &PlanContext<'_>, volume: &Volume, at: usize) -> Opti
     within_bound(cx.ask(brick.node, FindUnhealed { path: brick.path.clone(), ids })).await?
 }
 
-/// `None`: the look has failed, or took too long.
+/// `None`: the look has failed, or took too long, which the log says.
 async fn within_bound<T, E>(look: impl Future<Output = Result<T, E>>) -> Option<T> {
-    tokio::time::timeout(LOOK_BOUND, look).await.ok()?.ok()
+    let found = tokio::time::timeout(LOOK_BOUND, look).await.ok().and_then(Result::ok);
+    if found.is_none() {
+        tracing::warn!(
+            "a look at the bricks has failed or took too long: reset-brick may stop a brick that is needed for healing"
+        );
+    }
+    found
 }
