@@ -7,6 +7,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
+use admission::await_admission;
+
+// Benchmarks include this file too.
+#[path = "admission.rs"]
+mod admission;
+
 /// Starts stock's daemon, whichever kind the machine is of.
 pub const STOCK: &str = "/usr/sbin/glusterd --pid-file=/run/glusterd.pid";
 /// Whose daemon is `glusterd` in the sandbox.
@@ -121,6 +127,7 @@ impl Sandbox {
                 "{program} is missing: scripts/debian-packages installs it"
             );
         }
+        await_admission();
         let mut outer = Command::new("timeout");
         outer.args(["--foreground", "--signal=KILL", &limit.as_secs().to_string()]);
         Sandbox::set(kind, outer, &[SCENE, "_", "node1", HOSTS])
