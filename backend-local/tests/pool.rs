@@ -1,6 +1,6 @@
 //! A pool over real connections on the loopback: it grows, loses masters, shrinks.
 
-use backend_local::{ElectionTiming, Invitation, LocalConfig, LocalStore, StoreMember};
+use backend_local::{DiskFaults, ElectionTiming, Invitation, LocalConfig, LocalStore, StoreMember};
 use coord_api::{
     Coordinator, CoordinatorExt, ErrorKind, Health, Key, OpenOpts, Prefix, ReadOpts, SessionOpts,
     Space, SpaceKind, Txn, WatchEvent, WatchOpts,
@@ -461,6 +461,27 @@ async fn who_was_removed_is_refused_at_once() {
     let alone = LocalStore::open(&copy).await.unwrap();
     assert!(alone.handle().get(&key("a"), ReadOpts::default()).await.is_err());
     alone.shut_down().await;
+    pool.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_has_failed_to_leave_goes_on_alone_when_it_is_removed() {
+    let mut pool = Pool::start(2).await;
+    pool.masters(1).await;
+    declare(&pool.handle(0)).await;
+    // The reads with which leaving begins still work.
+    pool.store(0).inject(DiskFaults { full: true, ..DiskFaults::default() });
+    let error = pool.store(1).clone().leave().await.unwrap_err();
+    assert_eq!(error.kind, ErrorKind::StorageFull, "{error}");
+    pool.store(0).inject(DiskFaults::default());
+    put(&pool.handle(0), "a", "1").await;
+    pool.store(0).remove("n1").await.unwrap();
+    let (deadline, next) = (Instant::now() + SOON, pool.dir.path().join("n1/next"));
+    while !next.is_dir() {
+        assert!(Instant::now() < deadline, "not within {SOON:?}: it has a store of its own");
+        pool.handle(1).get(&key("a"), ReadOpts::linearizable()).await.ok();
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
     pool.end().await;
 }
 

@@ -1,5 +1,6 @@
 //! Records that a node carries from one store into another.
 
+use crate::membership::repeat::until_known;
 use crate::membership::store::LocalStore;
 use coord_api::{
     CarriedRecords, CoordinatorExt, Error, ErrorKind, ReadOpts, Result, SpaceKind, Txn, if_declared,
@@ -86,10 +87,11 @@ pub async fn write_to(carried: &CarriedRecords, store: &LocalStore) -> Result<()
     let c = store.handle();
     let spaces: BTreeSet<_> = carried.records.iter().map(|(key, _)| key.space().clone()).collect();
     for space in spaces {
-        c.ensure_space(&space, SpaceKind::Persistent).await?;
+        until_known(|| c.ensure_space(&space, SpaceKind::Persistent)).await?;
     }
     for (key, value) in &carried.records {
-        c.txn(Txn::new().absent(key).put(key, value.clone())).await?;
+        let put = || Txn::new().absent(key).put(key, value.clone());
+        until_known(|| async { c.txn(put()).await.map(drop) }).await?;
     }
     c.close().await
 }

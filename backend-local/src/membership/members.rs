@@ -4,6 +4,7 @@ use crate::consensus::directory::storage_error;
 use crate::consensus::raft_types::{MemberInfo, MemberStatus};
 use crate::membership::config::LocalConfig;
 use crate::membership::pool_file::{Invitation, PoolFile};
+use crate::membership::repeat::until_known;
 use crate::membership::store::{LocalStore, StoreRoute};
 use crate::transport::client::{MasterClient, changed};
 use crate::transport::keyring;
@@ -221,6 +222,14 @@ impl LocalStore {
     /// # Errors
     /// The store cannot be written; `Unavailable` if the masters that are left are no quorum.
     pub async fn remove(&self, name: &str) -> Result<()> {
+        match name == self.config.name {
+            // Nobody may answer this node a second time.
+            true => self.remove_once(name).await,
+            false => until_known(|| self.remove_once(name)).await,
+        }
+    }
+
+    async fn remove_once(&self, name: &str) -> Result<()> {
         let c = self.handle();
         c.ensure_space(&own_space(), SpaceKind::Persistent).await?;
         c.txn(Txn::new().delete(&own_key("node", name)?)).await?;

@@ -14,6 +14,7 @@ mod next_store;
 mod offline;
 mod open;
 pub mod pool_file;
+mod repeat;
 mod start;
 mod store;
 mod store_membership;

@@ -143,8 +143,8 @@ impl ClusterEnd for NextStore {
         }
     }
 
-    fn expect_removal(&self) {
-        self.is_leaving.store(true, Ordering::SeqCst);
+    fn expect_removal(&self, is_expected: bool) {
+        self.is_leaving.store(is_expected, Ordering::SeqCst);
     }
 
     fn reopen(&self) -> &CancellationToken {

@@ -146,12 +146,17 @@ impl LocalStore {
             return Err(Error::none(ErrorKind::Unsupported("leaving a pool of one node")));
         }
         let _leaving = self.own_entry.lock().await;
-        if let Some(dial) = self.dial() {
-            dial.cluster_end.expect_removal();
-        }
+        let expect_removal = |is_expected| {
+            if let Some(dial) = self.dial() {
+                dial.cluster_end.expect_removal(is_expected);
+            }
+        };
+        expect_removal(true);
         if let Err(error) = self.remove(&self.config.name).await {
             // Otherwise the others would take it for one that keeps no data.
             self.record_own_node().await.ok();
+            // The others may remove this node now, and it has to go on alone then.
+            expect_removal(false);
             return Err(error);
         }
         self.shut_down().await;

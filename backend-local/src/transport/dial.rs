@@ -68,8 +68,8 @@ pub trait ClusterEnd: fmt::Debug + Send + Sync + 'static {
     /// Asks the other masters whether the report of the one at `address` is right, and acts on it if so.
     async fn check(&self, dial: &DialConfig, address: &str, report: ClusterEndReport);
 
-    /// This node removes itself: [`ClusterEndReport::Removed`] means nothing from now on.
-    fn expect_removal(&self);
+    /// Whether this node removes itself: [`ClusterEndReport::Removed`] means nothing meanwhile.
+    fn expect_removal(&self, is_expected: bool);
 
     /// Cancelled when the directory has to be opened again, since another store takes this one's place.
     fn reopen(&self) -> &CancellationToken;
