@@ -109,7 +109,7 @@ fn read(answer: &[u8]) -> anyhow::Result<String> {
 /// Draws a new authority for the certificates of the built-in store's members.
 ///
 /// # Errors
-/// What to tell the user; nothing was changed.
+/// What to tell the user. It says so if the outcome is unknown; keys of former members may have been removed in any case.
 pub async fn renew_authority(settings: &Settings) -> anyhow::Result<String> {
     ask(settings, JoinProc::RENEW_AUTHORITY, b"").await?;
     Ok("The pool has a new authority. Members get their certificates from it within a minute; \

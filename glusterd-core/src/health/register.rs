@@ -89,6 +89,8 @@ pub async fn keep_registered(
             if written.as_ref() != Some(&now) {
                 if let Err(error) = write(&source.store, &session, &now.1).await {
                     tracing::debug!(%error, "what this node sees of itself is not registered yet");
+                    // The write may have been applied.
+                    written = None;
                     sleep(RETRY).await;
                     continue;
                 }

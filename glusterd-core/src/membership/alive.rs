@@ -190,18 +190,21 @@ impl Announcement {
         if self.bind_address.is_some() {
             return std::future::pending().await;
         }
+        let mut written = Some(about.routed_addresses());
         loop {
             sleep(ADDRESS_INTERVAL).await;
             let Ok(addresses) = self.host.own_addresses() else { continue };
-            let mut now = about.clone();
-            now.addresses = addresses;
-            if now.routed_addresses() != about.routed_addresses() {
-                match session.txn(Txn::new().put_ephemeral(key, now.to_json())).await {
-                    Ok(_) => about = now,
+            about.addresses = addresses;
+            let now = Some(about.routed_addresses());
+            if now != written {
+                written = match session.txn(Txn::new().put_ephemeral(key, about.to_json())).await {
+                    Ok(_) => now,
+                    // The write may have been applied.
                     Err(error) => {
-                        tracing::debug!(%error, "the new addresses are not registered yet")
+                        tracing::debug!(%error, "the new addresses are not registered yet");
+                        None
                     }
-                }
+                };
             }
         }
     }

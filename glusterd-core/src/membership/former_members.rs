@@ -3,7 +3,7 @@
 //! `peer detach` does that too, after its commit and in the daemon that was asked. If that daemon ends in between, the
 //! key of the detached node would go on opening the store, and a master that is gone would go on counting.
 
-use super::own_store::OwnStore;
+use super::own_store::{OwnStore, is_free};
 use crate::model::NodeId;
 use crate::store::keys::{self, RecordKind};
 use crate::store::{MemberRecord, Store, View, records};
@@ -70,9 +70,9 @@ fn not_members(
     mut admitted: BTreeMap<NodeId, u64>,
     is_guest: bool,
 ) -> BTreeMap<NodeId, u64> {
-    // A guest that is alone has yet to be taken into the pool whose store it is, or was sent away from there. And where
-    // this node has another name in the store than in the pool, others may have, too.
-    let is_host = !is_guest || view.others().next().is_some();
+    // A guest without peers and volumes has yet to be taken into the pool whose store it is, or was sent away from there. And
+    // where this node has another name in the store than in the pool, others may have, too.
+    let is_host = !is_guest || !is_free(view);
     if !is_host || !admitted.contains_key(&view.me) {
         return BTreeMap::new();
     }
@@ -99,6 +99,7 @@ async fn is_in_use(store: &Store, node: NodeId) -> Result<bool> {
 mod tests {
     use super::*;
     use crate::model::{Peer, PeerState};
+    use crate::supervise::sample;
     use std::sync::Arc;
     use uuid::Uuid;
 
@@ -129,5 +130,13 @@ mod tests {
         check(&[], &[1, 3], true, &[]);
         // Its uuid was reset.
         check(&[], &[3], false, &[]);
+    }
+
+    /// It stays in that store, so nobody else would remove the key of the peer that it has detached.
+    #[test]
+    fn the_last_node_with_volumes_removes_former_members_though_it_was_invited() {
+        let view = sample::view(vec![sample::volume("v", &["/b"])]);
+        let admitted = BTreeMap::from([(sample::ME, 7), (sample::OTHER, 8)]);
+        assert_eq!(not_members(&view, admitted, true), BTreeMap::from([(sample::OTHER, 8)]));
     }
 }

@@ -209,7 +209,11 @@ impl RemoteDaemon {
 
 /// Why another node did not do what it was asked for: in its own words, or what became of the call.
 pub fn cause(error: &Error) -> String {
-    error.detail.as_ref().map_or_else(|| error.to_string(), ToString::to_string)
+    match &error.detail {
+        Some(detail) if error.is_unknown() => format!("{detail}; the outcome is unknown"),
+        Some(detail) => detail.to_string(),
+        None => error.to_string(),
+    }
 }
 
 fn read<T: Xdr>(answer: CallAnswer) -> Result<T> {

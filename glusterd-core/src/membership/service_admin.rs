@@ -208,7 +208,7 @@ impl ServiceAdmin {
     /// Exchanges the authority that signs the members' certificates. Whoever is no member gets none of the new one.
     ///
     /// # Errors
-    /// Why the former one stays.
+    /// Why the former one stays, or that this is not known.
     pub async fn renew_authority(&self) -> Result<(), String> {
         let own = self.own.as_ref().ok_or(NOT_BUILT_IN)?;
         let removed = remove_former_members(&self.store, &**own, PROBE_TIMEOUT).await;

@@ -58,9 +58,10 @@ async fn take_out(
     }
     let Err(error) = own.remove(node).await else { return Ok(()) };
     match may_go && own.members().await.is_ok_and(|members| !members.contains(&node)) {
-        true => Ok(()),
-        false => Err(membership::cause(&error)),
+        true => tracing::warn!(%node, %error, "a former member's key may count for some minutes"),
+        false => return Err(membership::cause(&error)),
     }
+    Ok(())
 }
 
 impl LocalNode {
