@@ -67,7 +67,7 @@ impl FoundAtStart<'_> {
                 own.quota.version > volume.quota.version && !has_missed_limits(own, volume);
             match is_later && own.options.is_on("features.quota") {
                 true => after.quota = own.quota.clone(),
-                false => own.quota.limits.iter().for_each(|limit| after.quota.add(*limit)),
+                false => after.quota.add_all(&own.quota),
             }
         }
         for own in sessions_of_stock(own, there.me) {

@@ -4,20 +4,21 @@
 //! walks, in the order in which limits were set.
 
 use serde::{Deserialize, Serialize};
+use std::collections::HashSet;
 use uuid::Uuid;
 
 /// No limit is added to a list of so many. It is part of its volume's record, and one change has to hold it twice when a snapshot is taken.
 pub const QUOTA_LIMITS_MAX: usize = 14_000;
 
 /// With their numbers in `quota.conf`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LimitKind {
     Usage = 1,
     Objects = 2,
 }
 
 /// A directory by its GlusterFS id. Stored as `u` or `o`, then the id in hexadecimal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct QuotaLimit {
     pub gfid: Uuid,
@@ -66,6 +67,19 @@ impl QuotaList {
             self.limits.push(limit);
             self.version += 1;
         }
+    }
+
+    /// The limits of `other` that this list lacks, in their order and each one once.
+    pub fn lacking(&self, other: &QuotaList) -> Vec<QuotaLimit> {
+        let mut known: HashSet<QuotaLimit> = self.limits.iter().copied().collect();
+        other.limits.iter().copied().filter(|limit| known.insert(*limit)).collect()
+    }
+
+    /// As [`add`](Self::add) for each limit of `other`.
+    pub fn add_all(&mut self, other: &QuotaList) {
+        let lacking = self.lacking(other);
+        self.version += lacking.len() as u32;
+        self.limits.extend(lacking);
     }
 
     pub fn remove(&mut self, limit: QuotaLimit) {

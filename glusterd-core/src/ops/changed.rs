@@ -2,7 +2,7 @@
 //!
 //! Pure.
 
-use crate::model::{Volume, VolumeName};
+use crate::model::{VolumeName, VolumeSnapshot};
 use crate::store::View;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -40,10 +40,11 @@ fn changed_snapshots(old: &View, new: &View) -> Vec<VolumeName> {
     if Arc::ptr_eq(&old.snapshots, &new.snapshots) {
         return Vec::new();
     }
-    let is_in = |view: &View, volume: &Arc<Volume>| {
-        view.snapshot_volumes().any(|known| Arc::ptr_eq(known, volume) || known == volume)
+    let is_in = |view: &View, snapshot: &VolumeSnapshot| {
+        let known = view.snapshots.get(&snapshot.name).map(|known| &known.volume);
+        known.is_some_and(|known| Arc::ptr_eq(known, &snapshot.volume) || *known == snapshot.volume)
     };
-    let gone = old.snapshot_volumes().filter(|volume| !is_in(new, volume));
-    let came = new.snapshot_volumes().filter(|volume| !is_in(old, volume));
-    gone.chain(came).map(|volume| volume.name.clone()).collect()
+    let gone = old.snapshots.values().filter(|snapshot| !is_in(new, snapshot));
+    let came = new.snapshots.values().filter(|snapshot| !is_in(old, snapshot));
+    gone.chain(came).map(|snapshot| snapshot.volume.name.clone()).collect()
 }

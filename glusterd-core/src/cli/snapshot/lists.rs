@@ -10,6 +10,7 @@ use crate::rpc::Dict;
 use crate::store::View;
 use async_trait::async_trait;
 use chrono::DateTime;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// SNAP, type 6, and type 2 without a name.
@@ -36,10 +37,9 @@ pub struct SnapshotInfo {
     pub volume: Option<String>,
 }
 
-/// How many more can be taken of a volume.
-fn available(view: &View, volume: &str) -> u64 {
+/// How many more can be taken of a volume that has `taken` snapshots.
+fn available(view: &View, volume: &str, taken: u64) -> u64 {
     let Some(volume) = view.volume(volume) else { return 0 };
-    let taken = view.snapshots_of(Some(volume.name.as_str())).len() as u64;
     SnapshotLimits::of(view, volume).hard.saturating_sub(taken)
 }
 
@@ -49,12 +49,13 @@ pub fn taken_at(snapshot: &VolumeSnapshot) -> String {
     at.unwrap_or_default().format("%Y-%m-%d %H:%M:%S +0000").to_string()
 }
 
-/// `number` counts from 1. `with_origin`: the list is not of one volume.
+/// `number` counts from 1. `with_origin`: the list is not of one volume. `taken`: how many snapshots its volume has.
 fn describe(
     view: &View,
     snapshot: &VolumeSnapshot,
     number: usize,
     with_origin: bool,
+    taken: u64,
     reply: &mut Dict,
 ) {
     let key = |field: &str| format!("snap{number}.{field}");
@@ -71,8 +72,8 @@ fn describe(
     reply.set_str(key("vol1.volname"), snapshot.volume.name.as_str());
     reply.set_str(key("vol1.vol-id"), snapshot.volume.id.to_string());
     reply.set_str(key("vol1.vol-status"), state);
-    reply.set_int(key("vol1.snapcount"), view.snapshots_of(Some(parent)).len() as u64);
-    reply.set_int(key("vol1.snaps-available"), available(view, parent));
+    reply.set_int(key("vol1.snapcount"), taken);
+    reply.set_int(key("vol1.snaps-available"), available(view, parent, taken));
     if with_origin {
         reply.set_str(key("vol1.origin-volname"), parent);
     }
@@ -89,12 +90,18 @@ impl Operation for SnapshotInfo {
             }
             None => view.snapshots_of(volume),
         };
+        let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
+        for snapshot in view.snapshots.values() {
+            *counts.entry(snapshot.parent().as_str()).or_default() += 1;
+        }
+        let taken = |volume: &str| counts.get(volume).copied().unwrap_or(0);
         for (number, snapshot) in (1..).zip(&snapshots) {
-            describe(view, snapshot, number, volume.is_none(), reply);
+            let taken = taken(snapshot.parent().as_str());
+            describe(view, snapshot, number, volume.is_none(), taken, reply);
         }
         if let Some(volume) = volume {
             reply.set_str("origin-volname", volume);
-            reply.set_int("snaps-available", available(view, volume));
+            reply.set_int("snaps-available", available(view, volume, taken(volume)));
         }
         reply.set_int("snapcount", snapshots.len() as u64);
         reply.set_int("snap-driven", u32::from(volume.is_none()));
