@@ -1,6 +1,7 @@
 //! Snapshots that another daemon has made or deleted while it ran on this node, against those of the coordination service.
 
 use super::changes::{Compared, Comparison};
+use super::decision::risk_line;
 use crate::boot::Side;
 use crate::mirror::{ChangedSnapshot, Changes};
 use crate::model::{VolumeName, VolumeSnapshot};
@@ -14,7 +15,7 @@ enum SnapshotVerdict {
     Keep,
     Take,
     Forget,
-    /// Two snapshots have the name.
+    /// Two snapshots have the name, or a backup may lack it.
     Undecided,
 }
 
@@ -22,7 +23,7 @@ enum SnapshotVerdict {
 fn judge(changed: &ChangedSnapshot, there: Option<uuid::Uuid>, was_taken: bool) -> SnapshotVerdict {
     match (changed.was, changed.now, there) {
         (_, now, there) if now == there => SnapshotVerdict::Keep,
-        (_, Some(_), None) if was_taken => SnapshotVerdict::Keep,
+        (_, Some(_), _) if was_taken => SnapshotVerdict::Keep,
         (_, Some(_), None) => SnapshotVerdict::Take,
         (was, Some(_), there) if was == there => SnapshotVerdict::Take,
         (_, Some(_), Some(_)) => SnapshotVerdict::Undecided,
@@ -38,11 +39,16 @@ impl Comparison<'_> {
             let there = self.versioned.view.snapshots.get(name);
             let files = self.files.snapshots.get(name);
             let was_taken = match files {
-                Some(files) => self.was_taken(files).await?,
+                Some(files) => {
+                    self.backups.snapshots.contains(name) || self.was_taken(files).await?
+                }
                 None => false,
             };
             let verdict = judge(changed, there.map(|there| there.id), was_taken);
+            let is_doubtful = verdict == SnapshotVerdict::Forget && self.backups.may_lack_snapshots;
             let verdict = match (verdict, self.decided) {
+                (_, None) if is_doubtful => SnapshotVerdict::Undecided,
+                (_, Some(Side::Service)) if is_doubtful => SnapshotVerdict::Keep,
                 (SnapshotVerdict::Undecided, Some(Side::Files)) => SnapshotVerdict::Take,
                 (SnapshotVerdict::Undecided, Some(Side::Service)) => SnapshotVerdict::Keep,
                 (verdict, _) => verdict,
@@ -56,6 +62,10 @@ impl Comparison<'_> {
                     tracing::info!(%name, "a snapshot was deleted by another glusterd");
                     found.edits.push(Edit::ForgetSnapshot(name.clone()));
                 }
+                (SnapshotVerdict::Undecided, None) => found.undecided.push(format!(
+                    "snapshot {name}\n  this node's files lack it: another glusterd has deleted it, or they come out of a backup{}",
+                    risk_line(Side::Files, "takes the snapshot from all nodes")
+                )),
                 (SnapshotVerdict::Undecided, _) => found.undecided.push(format!(
                     "snapshot {name}\n  this node's files have another one of this name than the coordination service"
                 )),
@@ -114,6 +124,8 @@ mod tests {
         check(0, 1, 2, false, SnapshotVerdict::Undecided);
         // Deleted, and another one was made.
         check(1, 2, 1, false, SnapshotVerdict::Take);
+        // A backup with the one that had the name before.
+        check(2, 1, 2, true, SnapshotVerdict::Keep);
         check(1, 2, 3, false, SnapshotVerdict::Undecided);
         check(1, 0, 1, false, SnapshotVerdict::Forget);
         check(1, 0, 0, false, SnapshotVerdict::Keep);

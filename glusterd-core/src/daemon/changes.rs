@@ -1,22 +1,21 @@
 //! This node's files against the coordination service, record by record, after another daemon or an
 //! administrator has changed the files: what is taken over, and what somebody has to decide.
 
-use super::decision::risk_line;
+use super::differences::{difference, risk_of_deletion, risks};
 use super::reconcile::{
-    IDLE_BARRIER, Sides, Verdict, has_missed_limits, has_other_session, has_own_binding_option,
-    judge, may_be_in_use, sessions_of_stock, taken_options, taken_volume,
+    Sides, Verdict, has_missed_limits, has_other_session, has_own_binding_option, judge,
+    may_be_in_use, sessions_of_stock, taken_options, taken_volume,
 };
 use crate::boot::Side;
 use crate::mirror::{
     Changed, ChangedBesideInfo, Changes, OutOfBackup, options_state, text, volume_state,
 };
 use crate::model::{
-    Brick, FileState, Global, NodeId, OP_VERSION_MAX, Status, Volume, VolumeId, VolumeName,
+    FileState, Global, NodeId, OP_VERSION_MAX, Status, Volume, VolumeId, VolumeName,
 };
-use crate::options::{is_bound_to_data, with_stale_attributes};
 use crate::store::{Edit, VersionedView, View, records};
 use coord_api::{Coordinator, CoordinatorExt, Key, ReadOpts, Result};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(super) struct Comparison<'a> {
@@ -100,12 +99,17 @@ impl Comparison<'_> {
         if now.is_some_and(|now| !is_deleted(now)) && self.is_version_no_proof(name, sides) {
             return Ok(Verdict::Undecided);
         }
+        let is_doubtful = |(files, there): (&Arc<Volume>, &Arc<Volume>)| {
+            has_missed_limits(files, there)
+                || self.beside.get(name).is_some_and(|it| it.may_revive_session(files, there))
+                || (files.id != there.id && self.backups.volumes.contains(name))
+        };
         Ok(match judge(sides, is_deleted) {
-            // Somebody may have removed the folders by hand.
-            Verdict::Delete if self.files.volumes.is_empty() => Verdict::Undecided,
-            Verdict::Take if files.zip(there).is_some_and(|(a, b)| has_missed_limits(a, b)) => {
+            // Somebody may have removed the folders by hand, or restored a backup.
+            Verdict::Delete if self.files.volumes.is_empty() || self.backups.may_lack_volumes => {
                 Verdict::Undecided
             }
+            Verdict::Take if files.zip(there).is_some_and(is_doubtful) => Verdict::Undecided,
             Verdict::Keep | Verdict::Older
                 if !is_same && files.zip(there).is_some_and(went_apart) =>
             {
@@ -268,10 +272,11 @@ impl Comparison<'_> {
             Some(volume) => text::info(volume, view.op_version()) + &beside.text(volume),
             None => "(there is none)\n".to_owned(),
         };
-        let risks = files.map(|files| match there {
-            Some(there) => risks(files, there),
-            None => risk_of_deletion(files),
-        });
+        let risks = match (files, there) {
+            (Some(files), Some(there)) => Some(risks(files, there)),
+            (Some(files), None) => Some(risk_of_deletion(files, Side::Service)),
+            (None, there) => there.map(|there| risk_of_deletion(there, Side::Files)),
+        };
         let rejected = if self.was_apart() { REJECTED } else { "" };
         difference(&format!("volume {name}"), &info(files), &info(there))
             + rejected
@@ -329,98 +334,4 @@ pub(super) fn as_service(
 /// Nodes that run on with a later state than the service had take this one up: by that it was started since.
 fn start_anew(volume: &mut Volume) {
     volume.start_epoch += u64::from(volume.status != Status::Created);
-}
-
-/// What each answer does to data and to clients; empty, or lines that follow those of [`difference`].
-pub(super) fn risks(files: &Volume, service: &Volume) -> String {
-    let mut told = Vec::new();
-    for (answer, kept, other) in [(Side::Service, service, files), (Side::Files, files, service)] {
-        let is_left_out = |brick: &&Brick| !kept.has_brick_at(brick);
-        let gone: Vec<String> =
-            other.bricks.iter().filter(is_left_out).map(|it| it.spec().to_string()).collect();
-        if !gone.is_empty() {
-            let gone = gone.join(", ");
-            let effect =
-                format!("takes {gone} out of the volume, with all files that only they have");
-            told.push(risk_line(answer, &effect));
-        }
-        if other.is_started() && !kept.is_started() {
-            told.push(risk_line(answer, "stops the volume, and its clients fail"));
-        }
-    }
-    let keys = files.options.iter().chain(service.options.iter()).filter(|it| *it != IDLE_BARRIER);
-    let keys = keys.map(|(key, _)| key);
-    let differs = |key: &&str| {
-        is_bound_to_data(key) && files.options.value(key) != service.options.value(key)
-    };
-    for key in keys.filter(differs).collect::<BTreeSet<_>>() {
-        let change = |from: &Volume, to: &Volume| {
-            let [from, to] = [from, to].map(|it| it.options.value(key).unwrap_or("its default"));
-            format!("changes {key} from {from} to {to}: data or clients may depend on it")
-        };
-        told.push(risk_line(Side::Service, &change(files, service)));
-        // This node runs as its files say. Others may have used what only the service has switched on.
-        let is_switched_on =
-            service.options.value(key).is_some() && service.options.flag(key) != Some(false);
-        if is_switched_on || with_stale_attributes(service).any(|it| it == key) {
-            told.push(risk_line(Side::Files, &change(service, files)));
-        }
-    }
-    told.concat()
-}
-
-/// The same of a volume that only the files have.
-pub(super) fn risk_of_deletion(files: &Volume) -> String {
-    match files.is_started() {
-        true => risk_line(Side::Service, "ends the volume's bricks, and its clients fail"),
-        false => String::new(),
-    }
-}
-
-/// The lines that only one side has. Passwords stay where they are.
-pub(super) fn difference(what: &str, files: &str, service: &str) -> String {
-    let lines = |text: &str| -> BTreeSet<String> {
-        let shown = |line: &&str| !line.starts_with("password=") && !line.starts_with("username=");
-        text.lines().filter(shown).map(str::to_owned).collect()
-    };
-    let (files, service) = (lines(files), lines(service));
-    let only = |one: &BTreeSet<String>, other: &BTreeSet<String>| {
-        one.difference(other).map(|line| format!("\n    {line}")).collect::<String>()
-    };
-    format!(
-        "{what}\n  this node's files:{}\n  the coordination service:{}",
-        only(&files, &service),
-        only(&service, &files)
-    )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_what_differs_is_shown() {
-        let text = difference("volume v", "a=1\nb=2\npassword=x\n", "b=3\na=1\npassword=y\n");
-        assert_eq!(
-            text,
-            "volume v\n  this node's files:\n    b=2\n  the coordination service:\n    b=3"
-        );
-    }
-
-    #[test]
-    fn what_an_answer_does_to_data_is_said() {
-        let service =
-            Volume { status: Status::Created, ..crate::supervise::sample::volume("v", &["/a"]) };
-        let mut files = crate::supervise::sample::volume("v", &["/a", "/b"]);
-        files.options.set("features.shard", "on");
-        let told = risks(&files, &service);
-        for part in [
-            "'keep service' takes h:/b out",
-            "'keep service' stops",
-            "'keep service' changes features.shard from on",
-        ] {
-            assert!(told.contains(part), "{told}");
-        }
-        assert!(!told.contains("keep files") && risks(&files, &files).is_empty(), "{told}");
-    }
 }

@@ -29,11 +29,18 @@ impl Takeover {
                 continue;
             };
             let put = Edit::PutPeer(peer.clone());
+            let name = peer.hostnames.first().map_or("", String::as_str);
             match self.claim(versioned, peer).await? {
                 Claim::Member => {}
+                Claim::Free(claim) if self.loaded.backups.peers.contains(id) => {
+                    claims.undecided.push(format!(
+                        "node {name}\n  this node's files: a member of the pool, as in a backup from before it was detached\n  the \
+                         coordination service: no member"
+                    ));
+                    claims.forced.extend([claim, put]);
+                }
                 Claim::Free(claim) => claims.edits.extend([claim, put]),
                 Claim::Taken(claim) => {
-                    let name = peer.hostnames.first().map_or("", String::as_str);
                     claims.undecided.push(format!(
                         "node {name}\n  this node's files: a member of the pool\n  the coordination service: in \
                          another pool, with volumes or other nodes"

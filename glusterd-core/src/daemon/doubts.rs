@@ -138,7 +138,9 @@ impl Takeover {
         let joined = &self.loaded.changes.joined;
         let mut missing = View::clone(&self.loaded.view);
         Arc::make_mut(&mut missing.peers).retain(|id, _| {
-            let is_unknown = joined.contains(id) && !versioned.view.peers.contains_key(id);
+            let is_unknown = joined.contains(id)
+                && !versioned.view.peers.contains_key(id)
+                && !self.loaded.backups.peers.contains(id);
             *id == me || is_alone || is_unknown
         });
         missing.others().next()?;

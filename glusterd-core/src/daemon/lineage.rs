@@ -1,8 +1,9 @@
 //! Whether the coordination service has the pool's latest configuration, or one that was left behind when
 //! the pool moved to another service. See docs/decisions/0071.
 
-use super::changes::{as_service, difference, risk_of_deletion, risks};
+use super::changes::as_service;
 use super::decision::{MISSED_BY_FORCE, MISSED_BY_RESTORE};
+use super::differences::{difference, risk_of_deletion, risks};
 use super::reconcile::{taken_options, taken_volume};
 use crate::boot::Side;
 use crate::host::Host;
@@ -221,9 +222,9 @@ pub(super) fn differences(versioned: &VersionedView, files: &Loaded) -> Vec<Stri
         }
     }
     let only_here = files.view.volumes.values().filter(|it| !view.volumes.contains_key(&it.name));
-    told.extend(
-        only_here.map(|it| format!("volume {}\n  {ONLY_HERE}{}", it.name, risk_of_deletion(it))),
-    );
+    told.extend(only_here.map(|it| {
+        format!("volume {}\n  {ONLY_HERE}{}", it.name, risk_of_deletion(it, Side::Service))
+    }));
     told.extend(
         snapshots_beyond(&files.view, view)
             .map(|it| format!("snapshot {}\n  {ONLY_HERE}", it.name)),

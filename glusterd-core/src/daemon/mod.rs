@@ -13,6 +13,7 @@ mod changes;
 mod check;
 mod claims;
 mod decision;
+mod differences;
 mod doubts;
 mod dump_file;
 mod file_systems;

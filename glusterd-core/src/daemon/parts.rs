@@ -110,7 +110,8 @@ impl DaemonParts {
             tracing::warn!(path = %damage.path.display(), reason = damage.reason, "unusable file");
         }
         let (reports, unread) = mpsc::channel(REPORTS_MAX);
-        let mut parts = DaemonParts::new(settings, &dependencies, mirror, &loaded.view, reports);
+        let mut parts =
+            DaemonParts::new(settings, &dependencies, mirror, &loaded.view_to_serve(), reports);
         parts.unreadable = loaded.unreadable.as_slice().into();
         let DaemonParts { store, local, .. } = &parts;
         let notes = local.marks.left_over().await;

@@ -5,8 +5,7 @@
 //! last, as its nodes come one after the other with the same files. See docs/decisions/0070.
 
 use crate::model::{
-    DefragStatus, FileState, Global, NodeId, OptionList, QuotaList, ReplicationSession, Status,
-    Volume,
+    DefragStatus, FileState, Global, NodeId, OptionList, ReplicationSession, Status, Volume,
 };
 use crate::options::{is_bound_to_data, is_own_key};
 use std::collections::BTreeSet;
@@ -42,18 +41,23 @@ pub struct Sides {
 pub fn judge(sides: Sides, is_deleted: impl Fn(FileState) -> bool) -> Verdict {
     let Sides { was, now, there, taken } = sides;
     let level = |a: Option<FileState>, b: FileState| a.is_some_and(|a| a.is_level_with(&b));
+    // The pool may have taken over a later volume of the name, which this node has never had.
+    let has_had = |there: FileState| was.is_some_and(|was| was.id == there.id);
     match (now, there) {
         (now, there) if now == there => Verdict::Keep,
         // Neither was changed by another daemon: the service was set back, or nobody knows what this one wrote.
         _ if was == now => Verdict::Undecided,
-        (None, Some(there)) if level(was, there) || level(taken, there) => Verdict::Delete,
+        (None, Some(there)) if level(was, there) || (has_had(there) && level(taken, there)) => {
+            Verdict::Delete
+        }
         (None, Some(_)) if was.is_some_and(&is_deleted) => Verdict::Keep,
         (Some(now), _) if is_contained(now, was, taken) => Verdict::Keep,
         (Some(now), None) if was.is_none() && !is_deleted(now) => Verdict::Take,
         (Some(now), Some(there))
             if level(was, there) || (now.id == there.id && level(taken, there)) =>
         {
-            let is_older = now.id == there.id && now.version < there.version;
+            let is_older =
+                if now.id == there.id { now.version < there.version } else { is_deleted(now) };
             if is_older { Verdict::Older } else { Verdict::Take }
         }
         // The pool began before it noted what it takes over.
@@ -122,10 +126,8 @@ pub fn has_missed_limits(files: &Volume, there: &Volume) -> bool {
     let is_same_list = (files.id, files.quota_version) == (there.id, there.quota_version)
         && [files, there].iter().all(|volume| volume.options.is_on("features.quota"));
     let (ours, theirs) = (&files.quota, &there.quota);
-    let lacks =
-        |a: &QuotaList, b: &QuotaList| b.limits.iter().filter(|it| !a.contains(**it)).count();
     // Each limit that is added or removed raises the version.
-    let steps = lacks(ours, theirs) + lacks(theirs, ours);
+    let steps = ours.lacking(theirs).len() + theirs.lacking(ours).len();
     is_same_list && steps > ours.version.saturating_sub(theirs.version) as usize
 }
 
@@ -267,6 +269,8 @@ mod tests {
         check("7", "7x", "7", "3", "-", Take);
         // A backup.
         check("7", "5", "7", "-", "-", Older);
+        // One of the deleted volume that had the name before.
+        check("b3", "7", "b3", "-", "7", Older);
     }
 
     #[test]
@@ -289,6 +293,7 @@ mod tests {
         check("-", "1", "-", "1", "-", Keep);
         check("7", "-", "-", "-", "7", Keep);
         check("7", "-", "b1", "-", "7", Keep);
+        check("7", "-", "b1", "b1", "7", Keep);
         // It was away for the last changes, or the others were.
         check("7", "8", "9", "9", "-", Keep);
         check("7", "9", "8", "8", "-", Take);

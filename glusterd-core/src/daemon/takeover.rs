@@ -216,7 +216,14 @@ impl Takeover {
         }
         let Some(versioned) = self.versioned_view().await else { return false };
         let fsids = &unknown_fsids(&**host, files, &versioned.view).await;
-        let (written_names, is_first_start) = (&self.loaded.written_names, !self.loaded.has_note);
+        // Names out of a backup are no edits.
+        let mut written_names = self.loaded.written_names.clone();
+        for peer in &self.loaded.backups.peers {
+            if written_names.remove(peer).is_some() {
+                tracing::warn!(%peer, "a peer's file has former names, as out of a backup, and is written anew. 'glusterd node rename' changes a name");
+            }
+        }
+        let (written_names, is_first_start) = (&written_names, !self.loaded.has_note);
         let found = FoundAtStart { files, written_names, moving: &moving, fsids, is_first_start };
         let edits = found.edits(&versioned.view);
         for edit in &edits {

@@ -5,19 +5,22 @@
 
 use super::beside_info::ChangedBesideInfo;
 use super::disk;
-use super::note::{Changed, Changes};
+use super::note::{Changed, ChangedSnapshot, Changes, NOTE, names_digest};
 use super::quota;
 use super::tree::Mirror;
-use crate::model::{Volume, VolumeName};
+use crate::model::{NodeId, Peer, SnapshotName, Volume, VolumeName};
 use crate::store::View;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
+use uuid::Uuid;
+use xxhash_rust::xxh64::xxh64;
 
-/// A line for each state of a volume, or of the pool's options, that this daemon has written: its digest.
+/// A line for each state of a volume, of a peer or of the pool's options, and for each snapshot, that this daemon has written: its digest.
 const WRITTEN: &str = "coordination/written";
 /// The older half goes then; 30,000 states stay.
 const WRITTEN_BYTES_MAX: u64 = 1 << 20;
@@ -28,6 +31,14 @@ fn line(digest: u64) -> String {
     format!("{digest:016x}\n")
 }
 
+pub(super) fn snapshot_digest(id: Uuid) -> u64 {
+    xxh64(id.as_bytes(), 0)
+}
+
+pub(super) fn peer_digest(peer: &Peer) -> u64 {
+    xxh64(peer.id.0.as_bytes(), names_digest(peer))
+}
+
 /// Of a file, in milliseconds since 1970.
 #[derive(Clone, Copy, Debug)]
 struct FileTimes {
@@ -35,6 +46,8 @@ struct FileTimes {
     modified: i64,
     /// Of the inode: no copy keeps it.
     changed: i64,
+    /// `None`: the file system does not say.
+    created: Option<i64>,
 }
 
 impl FileTimes {
@@ -44,7 +57,9 @@ impl FileTimes {
             seconds.saturating_mul(1000).saturating_add(nanos / 1_000_000)
         };
         let modified = ms(meta.mtime(), meta.mtime_nsec());
-        Some(FileTimes { modified, changed: ms(meta.ctime(), meta.ctime_nsec()) })
+        let created = meta.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+        let created = created.and_then(|since| i64::try_from(since.as_millis()).ok());
+        Some(FileTimes { modified, changed: ms(meta.ctime(), meta.ctime_nsec()), created })
     }
 }
 
@@ -57,6 +72,12 @@ fn is_later(a: i64, b: i64) -> bool {
 fn is_backup(file: FileTimes, noted: i64, is_unchanged: bool) -> bool {
     // A daemon under a clock that was set back writes files with early times too, but they are no copies.
     is_unchanged || (file.modified <= noted && is_later(file.changed, file.modified))
+}
+
+/// Whether a daemon can have taken something out of the folder since `noted`. It changes the folder's time by that, and never
+/// replaces the folder. A restore replaces it, or sets its time back. `None`: it is gone.
+fn allows_deletion(folder: Option<FileTimes>, noted: i64) -> bool {
+    folder.is_some_and(|it| it.modified >= noted && it.created.is_none_or(|at| at <= noted))
 }
 
 /// When files of one volume were modified.
@@ -92,22 +113,40 @@ impl FolderTimes {
     }
 }
 
+/// Whether all `files` were restored with times from before the file `note` was written.
+pub(super) fn are_restored(files: &[PathBuf], note: &Path) -> bool {
+    let is_restored = |file| {
+        let times = FileTimes::of(file).zip(FileTimes::of(note));
+        times.is_some_and(|(file, note)| is_backup(file, note.modified, false))
+    };
+    files.iter().all(|file| is_restored(file))
+}
+
 /// Of the files that do not say what this daemon wrote last.
 #[derive(Clone, Debug, Default)]
 pub struct OutOfBackup {
     pub volumes: BTreeSet<VolumeName>,
     pub has_options: bool,
+    /// Snapshots that the pool has deleted since.
+    pub snapshots: BTreeSet<SnapshotName>,
+    /// Peers with names that they had before, or that were detached since.
+    pub peers: BTreeSet<NodeId>,
+    /// Volumes are missing, and a backup from before their time may be the reason.
+    pub may_lack_volumes: bool,
+    /// If snapshots are missing, a backup from before their time may be the reason.
+    pub may_lack_snapshots: bool,
 }
 
 impl Mirror {
-    /// `files`, `beside`: as they were loaded with the `changes`.
+    /// `files`, `beside`: as they were loaded with the `changes`. `noted_names`: [`names_digest`] of each peer as it was written last.
     pub(super) fn out_of_backup(
         &self,
         changes: &Changes,
         files: &View,
         beside: &BTreeMap<VolumeName, ChangedBesideInfo>,
+        noted_names: &BTreeMap<NodeId, u64>,
     ) -> OutOfBackup {
-        let Some(note) = FileTimes::of(&self.work.join(super::keep::NOTE)) else {
+        let Some(note) = FileTimes::of(&self.work.join(NOTE)) else {
             return OutOfBackup::default();
         };
         let written = LazyCell::new(|| self.written_states());
@@ -122,16 +161,80 @@ impl Mirror {
             is_restored(&self.folder(name).join("info"), is_unchanged).then(|| name.clone())
         };
         let options = changes.options.as_ref().and_then(|it| it.now);
+        let snapshot = |ChangedSnapshot { name, now, .. }: &ChangedSnapshot| {
+            let is_unchanged = is_written(snapshot_digest((*now)?));
+            is_restored(&self.snapshot_folder(name).join("info"), is_unchanged)
+                .then(|| name.clone())
+        };
+        // Stock's daemon may have probed a detached node again. It leaves traces in volumes alone.
+        let may_have_run = LazyCell::new(|| {
+            files.volumes.is_empty()
+                || files.volumes.values().any(|it| self.was_served_in_place(it))
+        });
+        let is_former = |peer: &&Peer| {
+            noted_names.get(&peer.id) != Some(&names_digest(peer))
+                && is_written(peer_digest(peer))
+                && is_restored(&self.work.join(format!("peers/{}", peer.id)), !*may_have_run)
+        };
+        let volumes: BTreeSet<VolumeName> = changes.volumes.iter().filter_map(volume).collect();
+        let may_lack_volumes = changes.volumes.iter().any(|it| it.now.is_none())
+            && (!volumes.is_empty() || !self.can_stock_have_deleted(changes, files, note.modified));
+        let snapshots: BTreeSet<SnapshotName> =
+            changes.snapshots.iter().filter_map(snapshot).collect();
+        let may_lack_snapshots = may_lack_volumes
+            || !volumes.is_empty()
+            || !snapshots.is_empty()
+            || !allows_deletion(FileTimes::of(&self.work.join("snaps")), note.modified);
         OutOfBackup {
-            volumes: changes.volumes.iter().filter_map(volume).collect(),
+            volumes,
+            snapshots,
+            peers: files.others().filter(is_former).map(|peer| peer.id).collect(),
+            may_lack_volumes,
+            may_lack_snapshots,
             has_options: options
                 .is_some_and(|it| is_restored(&self.work.join("options"), is_written(it.digest))),
         }
     }
 
+    /// Whether the volumes that are left look as they do when stock's daemon has deleted another one since `noted`.
+    fn can_stock_have_deleted(&self, changes: &Changes, files: &View, noted: i64) -> bool {
+        let is_new = |name: &VolumeName| {
+            changes.volumes.iter().any(|it| it.what == *name && it.was.is_none())
+        };
+        let known: Vec<&Volume> =
+            files.volumes.values().filter(|it| !is_new(&it.name)).map(|it| &**it).collect();
+        let is_replaced = |volume: &&Volume| {
+            let created = FileTimes::of(&self.folder(&volume.name)).and_then(|it| it.created);
+            created.is_some_and(|at| is_later(at, noted))
+        };
+        // With quota its traces can look like a copy.
+        let must_show_start =
+            known.iter().any(|it| it.is_started() && !it.options.is_on("features.quota"));
+        !files.volumes.is_empty()
+            && allows_deletion(FileTimes::of(&self.work.join("vols")), noted)
+            && (known.is_empty() || !known.iter().all(is_replaced))
+            && (!must_show_start
+                || files.volumes.values().any(|volume| self.was_served_by_stock(volume)))
+    }
+
+    /// Whether stock's daemon has served the volume, and `vols` was not replaced since the note. A copy without times
+    /// brings the traces of an earlier start along.
+    pub(super) fn was_served_in_place(&self, volume: &Volume) -> bool {
+        let note = FileTimes::of(&self.work.join(NOTE));
+        let created = FileTimes::of(&self.work.join("vols")).and_then(|it| it.created);
+        let is_replaced = created.zip(note).is_some_and(|(at, note)| at > note.modified);
+        !is_replaced && self.was_served_by_stock(volume)
+    }
+
+    /// Whether this daemon has ever written that snapshot, for each id that is asked about.
+    pub(super) fn is_snapshot_written(&self) -> impl Fn(Uuid) -> bool {
+        let written = self.written_states();
+        move |id| written.contains(&line(snapshot_digest(id)))
+    }
+
     /// Whether stock's daemon has started on the volume's files since this one wrote last. `volume`: as they say.
     pub(super) fn was_served_by_stock(&self, volume: &Volume) -> bool {
-        let note = FileTimes::of(&self.work.join(super::keep::NOTE));
+        let note = FileTimes::of(&self.work.join(NOTE));
         let times = FolderTimes::of(&self.folder(&volume.name)).zip(note);
         let has_quota = volume.options.is_on("features.quota");
         times.is_some_and(|(folder, note)| folder.show_start_of_stock(note.modified, has_quota))
@@ -143,7 +246,15 @@ impl Mirror {
     }
 
     /// Not flushed: for a state that is missing an administrator may be asked. `is_start`: most of the states are listed already.
-    pub(super) fn add_written_states(&self, digests: &[u64], is_start: bool) -> io::Result<()> {
+    pub(super) fn add_written_states(&self, digests: &[u64], is_start: bool) {
+        if !digests.is_empty()
+            && let Err(error) = self.append_states(digests, is_start)
+        {
+            tracing::debug!(%error, "a backup of these files may not be known as one");
+        }
+    }
+
+    fn append_states(&self, digests: &[u64], is_start: bool) -> io::Result<()> {
         let listed = if is_start { self.written_states() } else { String::new() };
         let lines = digests.iter().copied().map(line).filter(|it| !listed.contains(it));
         let path = self.work.join(WRITTEN);
@@ -173,10 +284,23 @@ mod tests {
         ];
         for (what, modified, changed, is_unchanged, expected) in cases {
             assert_eq!(
-                is_backup(FileTimes { modified, changed }, NOTED, is_unchanged),
+                is_backup(FileTimes { modified, changed, created: None }, NOTED, is_unchanged),
                 expected,
                 "{what}"
             );
+        }
+    }
+
+    #[test]
+    fn a_deletion_leaves_the_folder_around_it_in_its_place() {
+        for (what, modified, created, expected) in [
+            ("a deletion", 90_000, Some(5_000), true),
+            ("the same where the time of creation is not known", 90_000, None, true),
+            ("cp -r", 90_000, Some(90_000), false),
+            ("rsync -a --delete, or mv", 10_000, Some(5_000), false),
+        ] {
+            let folder = FileTimes { modified, changed: 90_000, created };
+            assert_eq!(allows_deletion(Some(folder), NOTED), expected, "{what}");
         }
     }
 
@@ -206,10 +330,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("coordination")).unwrap();
         let mirror = Mirror::new(dir.path(), None);
-        mirror.add_written_states(&Vec::from_iter(0..70_000), false).unwrap();
+        mirror.add_written_states(&Vec::from_iter(0..70_000), false);
         let listed = mirror.written_states();
         assert!(!listed.contains(&line(30_000)) && listed.contains(&line(40_000)));
-        mirror.add_written_states(&[69_999], true).unwrap();
+        mirror.add_written_states(&[69_999], true);
         assert_eq!(mirror.written_states(), listed);
     }
 }

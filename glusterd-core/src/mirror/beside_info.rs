@@ -3,7 +3,7 @@
 //!
 //! Pure. These files are compared with notes of their own (`note`, `replication`), so that builds which kept none ask nobody.
 
-use crate::model::{ReplicationSession, Volume};
+use crate::model::{ReplicationSession, ReplicationState, Volume};
 use std::collections::BTreeSet;
 use xxhash_rust::xxh64::xxh64;
 
@@ -15,6 +15,8 @@ pub struct ChangedBesideInfo {
     pub sessions: BTreeSet<u32>,
     /// Numbers of those that are.
     pub unchanged: BTreeSet<u32>,
+    /// The volume has sessions, and its files show that stock's daemon has run.
+    pub is_by_stock: bool,
 }
 
 impl ChangedBesideInfo {
@@ -36,6 +38,22 @@ impl ChangedBesideInfo {
             true => digest(&self.text(volume)),
             false => 0,
         }
+    }
+
+    /// Whether changed files have the session as started, though stock's daemon has not run. They may come out of a backup.
+    pub(super) fn is_started_without_stock(&self, session: &ReplicationSession) -> bool {
+        !self.is_by_stock
+            && self.sessions.contains(&session.number)
+            && session.state == ReplicationState::Started
+    }
+
+    /// Whether such a session of the `files` does not run `there`. The other site may be in use by now.
+    pub fn may_revive_session(&self, files: &Volume, there: &Volume) -> bool {
+        let is_idle = |own| {
+            let mut known = there.sessions.iter();
+            known.any(|it| it.is_same_session(own) && it.state != ReplicationState::Started)
+        };
+        files.sessions.iter().any(|own| self.is_started_without_stock(own) && is_idle(own))
     }
 
     /// The sessions of a volume that is taken over from the files: of those that nobody has changed there the service knows more.

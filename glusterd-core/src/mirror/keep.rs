@@ -1,9 +1,10 @@
 //! Keeps the note of what is in the tree, and removes the folders that no volume has any more.
 
+use super::backups::peer_digest;
 use super::disk;
-use super::note::{Note, names_digest};
+use super::note::{NOTE, Note, names_digest};
 use super::tree::{Mirror, Report};
-use crate::model::{NodeId, Volume, VolumeId, VolumeName};
+use crate::model::{NodeId, Peer, Volume, VolumeId, VolumeName};
 use crate::store::View;
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,7 +12,6 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use uuid::Uuid;
 
-pub(super) const NOTE: &str = "coordination/mirror.info";
 const TRASH: &str = "trash";
 
 impl Mirror {
@@ -116,14 +116,22 @@ impl Mirror {
         note.peers.retain(stays);
         if is_new {
             self.write_note(note, report);
-            if let Err(error) = self.add_written_states(&digests, written.is_none()) {
-                tracing::debug!(%error, "a backup of these files may be asked about");
-            }
+            self.add_written_states(&digests, written.is_none());
         }
     }
 
     /// The files of all peers are there.
-    pub(super) fn note_peers(&self, note: &mut Note, view: &View, report: &mut Report) {
+    pub(super) fn note_peers(
+        &self,
+        note: &mut Note,
+        view: &View,
+        is_start: bool,
+        report: &mut Report,
+    ) {
+        let is_new =
+            |peer: &&Peer| is_start || note.names.get(&peer.id) != Some(&names_digest(peer));
+        let digests: Vec<u64> = view.others().filter(is_new).map(peer_digest).collect();
+        self.add_written_states(&digests, is_start);
         let peers = view.others().map(|peer| peer.id).collect();
         let names = view.others().map(|peer| (peer.id, names_digest(peer))).collect();
         if note.peers != peers || note.names != names {

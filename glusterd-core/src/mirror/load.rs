@@ -8,7 +8,8 @@ use super::parse;
 use super::quota;
 use super::tree::{Damage, Mirror, Report};
 use crate::model::{
-    FileState, Global, NodeId, Peer, PeerState, SnapshotName, Volume, VolumeId, VolumeName,
+    FileState, Global, NodeId, Peer, PeerState, ReplicationState, SnapshotName, Volume, VolumeId,
+    VolumeName,
 };
 use crate::store::View;
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,6 +51,23 @@ pub struct Loaded {
 const NODE_STATE: &str = "node_state.info";
 
 impl Loaded {
+    /// What the node serves until it has compared its files with the coordination service. No bricks start for a snapshot out of a
+    /// backup, and no session runs that a backup may have brought back: the other site may be in use.
+    pub fn view_to_serve(&self) -> View {
+        let mut view = self.view.clone();
+        Arc::make_mut(&mut view.snapshots).retain(|name, _| !self.backups.snapshots.contains(name));
+        for (name, volume) in Arc::make_mut(&mut view.volumes) {
+            let Some(beside) = self.beside.get(name).filter(|it| !it.sessions.is_empty()) else {
+                continue;
+            };
+            let sessions = Arc::make_mut(volume).sessions.iter_mut();
+            sessions
+                .filter(|it| beside.is_started_without_stock(it))
+                .for_each(|it| it.state = ReplicationState::Stopped);
+        }
+        view
+    }
+
     /// Every volume as if this daemon had never written it.
     pub fn all_by_others(&self) -> Vec<Changed<VolumeName>> {
         let volume = |(name, now): (&VolumeName, &FileState)| Changed {
@@ -118,8 +136,9 @@ impl Mirror {
         self.load_snapshots(&mut view, &mut report);
         found.snapshots = self.snapshot_ids(&view, &note);
         let changes = note.changes(&found);
-        let backups = self.out_of_backup(&changes, &view, &beside);
-        let (lost, without_note) = (note.lost(&found, &changes), note.without_state());
+        let backups = self.out_of_backup(&changes, &view, &beside, &note.names);
+        let lost = note.lost(&found, changes.is_detached || backups.may_lack_volumes);
+        let without_note = note.without_state();
         let (damage, states) = (report.damage, found.volumes);
         let foreign = found.damaged.difference(&note.own);
         let unreadable = foreign.filter_map(|name| self.why_unreadable(name, &damage)).collect();

@@ -28,6 +28,9 @@ use std::fmt::Write;
 use uuid::Uuid;
 use xxhash_rust::xxh64::xxh64;
 
+/// Below the working directory.
+pub(super) const NOTE: &str = "coordination/mirror.info";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Written {
     state: FileState,
@@ -273,9 +276,10 @@ impl Note {
     }
 
     /// Volumes that the tree does not tell of, though nobody is known to have deleted them.
-    pub fn lost(&self, found: &Found, changes: &Changes) -> BTreeSet<VolumeName> {
+    /// `has_other_cause`: the node was detached, or a backup may lack them.
+    pub fn lost(&self, found: &Found, has_other_cause: bool) -> BTreeSet<VolumeName> {
         let are_deleted =
-            self.has_deletions(found) && !found.volumes.is_empty() && !changes.is_detached;
+            self.has_deletions(found) && !found.volumes.is_empty() && !has_other_cause;
         let missing = self.own.iter().filter(|name| !found.volumes.contains_key(*name));
         missing.filter(|_| !are_deleted).chain(&found.damaged).cloned().collect()
     }
@@ -447,8 +451,7 @@ mod tests {
     fn lost_volumes_are_not_deleted_ones() {
         let (note, v, w) = (noted(), at(8), sample("w", &["/w"]));
         let check = |found: &Found, is_detached: bool, want: &[&VolumeName]| {
-            let changes = Changes { is_detached, ..Changes::default() };
-            assert!(note.lost(found, &changes).iter().eq(want.iter().copied()), "{found:?}");
+            assert!(note.lost(found, is_detached).iter().eq(want.iter().copied()), "{found:?}");
         };
         check(&found(&[&v], 5), false, &[]);
         check(&found(&[&w], 5), false, &[&v.name]);

@@ -5,6 +5,7 @@
 //!
 //! Facts: gsyncd's configuration (v10.3): a section `[vars]`, `name = value`.
 
+use super::backups::are_restored;
 use super::beside_info::{ChangedBesideInfo, digest, session_text};
 use super::disk;
 use super::tree::Mirror;
@@ -122,7 +123,8 @@ pub fn as_files_say(
 impl Mirror {
     /// State and settings, as the files beside `info` have them; returns which of them others have changed.
     pub(super) fn load_sessions(&self, volume: &mut Volume, me: NodeId) -> ChangedBesideInfo {
-        let mut changed = ChangedBesideInfo::default();
+        let is_by_stock = !volume.sessions.is_empty() && self.was_served_in_place(volume);
+        let mut changed = ChangedBesideInfo { is_by_stock, ..ChangedBesideInfo::default() };
         let has_bricks = volume.local_bricks(me).next().is_some();
         let work = self.workdir();
         let notes: Vec<String> =
@@ -135,6 +137,8 @@ impl Mirror {
             };
             let (status, conf) = (read("monitor.status"), read("gsyncd.conf"));
             let found = as_files_say(session, &status, &conf);
+            let files = ["monitor.status", "gsyncd.conf"].map(|name| folder.join(name));
+            let is_backup = !is_by_stock && are_restored(&files, Path::new(&note));
             let note = disk::read(Path::new(&note)).ok();
             let is_noted = found.as_ref().zip(note.as_ref()).is_some_and(|(found, note)| {
                 let of_former_build =
@@ -146,7 +150,7 @@ impl Mirror {
             session.settings = settings(&conf);
             session.may_be_incomplete = !is_noted && (note.is_none() || !has_bricks);
             session.state = match &found {
-                Some(found) if is_noted || has_bricks => found.state,
+                Some(found) if is_noted || (has_bricks && !is_backup) => found.state,
                 // Stock's daemon notes no start where the volume has no bricks, nor on a node that has joined later.
                 _ if session.may_be_incomplete => ReplicationState::Created,
                 _ => ReplicationState::Stopped,
@@ -156,7 +160,7 @@ impl Mirror {
                 continue;
             }
             // A power cut may have emptied the settings.
-            match found.is_some() && !is_noted && has_bricks && !conf.is_empty() {
+            match found.is_some() && !is_noted && has_bricks && !conf.is_empty() && !is_backup {
                 true => changed.sessions.insert(session.number),
                 false => changed.unchanged.insert(session.number),
             };
@@ -235,6 +239,34 @@ mod tests {
         std::fs::create_dir_all(Path::new(&noted).parent().unwrap()).unwrap();
         std::fs::write(noted, note(&running, &running)).unwrap();
         assert!(mirror.load_sessions(&mut volume, other).unchanged.contains(&1));
+    }
+
+    /// The session was stopped after the backup, as for a failover.
+    #[test]
+    fn a_backup_starts_no_session() {
+        let (dir, folder, mut files) = left_by_stock("Started");
+        let (mirror, mut there) = (Mirror::new(dir.path(), None), files.clone());
+        there.sessions[0].state = ReplicationState::Stopped;
+        let noted = note_path(&mirror.workdir(), &there, &there.sessions[0]);
+        std::fs::create_dir_all(Path::new(&noted).parent().unwrap()).unwrap();
+        std::fs::write(noted, note(&there.sessions[0], &there.sessions[0])).unwrap();
+        let changed = mirror.load_sessions(&mut files, sample::ME);
+        assert!(changed.may_revive_session(&files, &there), "without its times it is asked about");
+        let mut loaded = mirror.load(sample::ME);
+        loaded.view = sample::view(vec![files.clone()]);
+        loaded.beside.insert(files.name.clone(), changed.clone());
+        let served = loaded.view_to_serve();
+        assert_eq!(served.volumes[&files.name].sessions[0].state, ReplicationState::Stopped);
+        assert!(
+            !ChangedBesideInfo { is_by_stock: true, ..changed }.may_revive_session(&files, &there)
+        );
+
+        for name in ["monitor.status", "gsyncd.conf"] {
+            let file = std::fs::File::open(folder.join(name)).unwrap();
+            file.set_modified(std::time::UNIX_EPOCH).unwrap();
+        }
+        assert!(mirror.load_sessions(&mut files, sample::ME).unchanged.contains(&1));
+        assert_eq!(files.sessions[0].state, ReplicationState::Stopped);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! Folders that this daemon has not written are left alone.
 
+use super::backups::snapshot_digest;
 use super::disk::{self, Names};
 use super::load::load_volume;
 use super::note::Note;
@@ -49,7 +50,13 @@ impl Mirror {
             return;
         }
         let names: BTreeSet<SnapshotName> = view.snapshots.keys().cloned().collect();
-        let known = &note.snapshots | &names;
+        let mut known = &note.snapshots | &names;
+        if written.is_none() {
+            for name in self.deleted_snapshots(&known) {
+                tracing::warn!(%name, "the files of a deleted snapshot have come back, and are removed");
+                known.insert(name);
+            }
+        }
         // Noted before a folder is made and after one has gone, so that a crash between forgets none.
         self.note_snapshots(note, known.clone(), report);
         let damage = report.damage.len();
@@ -63,10 +70,29 @@ impl Mirror {
         if report.damage.len() == damage {
             let ids = view.snapshots.iter().map(|(name, it)| (name.clone(), it.id));
             note.snapshot_ids = ids.collect();
+            let is_new = |it: &&Arc<VolumeSnapshot>| {
+                written
+                    .and_then(|old| old.snapshots.get(&it.name))
+                    .is_none_or(|old| old.id != it.id)
+            };
+            let digests = view.snapshots.values().filter(is_new).map(|it| snapshot_digest(it.id));
+            self.add_written_states(&Vec::from_iter(digests), written.is_none());
         }
         let gone = known.difference(&names);
         let left = gone.filter(|name| !self.discard_snapshot(name, report)).cloned().collect();
         self.note_snapshots(note, &names | &left, report);
+    }
+
+    /// Folders beside the `known` ones that a backup has brought back after this daemon had removed them.
+    fn deleted_snapshots(&self, known: &BTreeSet<SnapshotName>) -> Vec<SnapshotName> {
+        let is_written = self.is_snapshot_written();
+        let is_deleted = |name: &SnapshotName| {
+            let loaded = load_snapshot(&self.snapshot_folder(name), name);
+            loaded.ok().flatten().is_some_and(|snapshot| is_written(snapshot.id))
+        };
+        let folders = disk::names(&self.work.join("snaps"));
+        let names = folders.iter().filter_map(|name| SnapshotName::parse(name));
+        names.filter(|name| !known.contains(name) && is_deleted(name)).collect()
     }
 
     fn note_snapshots(&self, note: &mut Note, names: BTreeSet<SnapshotName>, report: &mut Report) {

@@ -160,7 +160,7 @@ impl Mirror {
             new.volumes.iter().filter(|(name, volume)| !same(name, volume)).collect();
         self.expect(note, written, new, changed.iter().map(|(_, volume)| &***volume), &mut report);
         self.pool_files(written, new, &mut report);
-        self.note_peers(note, new, &mut report);
+        self.note_peers(note, new, written.is_none(), &mut report);
         if self.is_behind.load(Ordering::Relaxed) {
             // Clients may have volfiles that never reached the disk.
             report.volumes.extend(changed.iter().map(|(name, _)| (*name).clone()));

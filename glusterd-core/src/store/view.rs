@@ -79,6 +79,12 @@ impl View {
         }
     }
 
+    /// Whether it comes from this node's files, which the coordination service has not confirmed. They may be weeks old, so they begin
+    /// no rebalance and no replication.
+    pub fn is_from_files(&self) -> bool {
+        self.freshness == Freshness::Stale && self.revision == 0
+    }
+
     pub fn volume(&self, name: &str) -> Option<&Arc<Volume>> {
         self.volumes.get(name)
     }

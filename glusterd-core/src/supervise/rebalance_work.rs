@@ -59,6 +59,10 @@ impl Supervisor {
         volume: &Volume,
     ) -> Result<(), String> {
         let Some(task) = rebalance::task_of(volume, view.me) else { return Ok(()) };
+        if view.is_from_files() && self.running_rebalance(view, &volume.name).await.is_none() {
+            tracing::info!(volume = %volume.name, "files move again once the coordination service has confirmed the task");
+            return Ok(());
+        }
         // Known before it runs: a short one says that it is through before we have seen its number.
         let launching = RebalanceRecord {
             task: task.id,
@@ -73,6 +77,8 @@ impl Supervisor {
         let adopted = left.is_some();
         let found = match left {
             Some(running) => Ok(Some(running)),
+            // It has ended in this moment.
+            None if view.is_from_files() => Ok(None),
             None => self.launch_rebalance(view, volume, task).await,
         };
         let state = match &found {

@@ -2,6 +2,7 @@ use super::*;
 use crate::host::fake::{FakeHost, Faults};
 use crate::host::{Host, RealHost};
 use crate::model::Volume;
+use crate::store::{Freshness, View};
 use crate::supervise::ports::Ports;
 use crate::supervise::sample::{self, FakeProcessClient};
 use crate::supervise::{LaunchSettings, Supervisor};
@@ -30,7 +31,11 @@ impl ReplicatingNode {
     }
 
     async fn converge(&self) -> Vec<String> {
-        let view = Arc::new(sample::view(vec![self.volume.clone()]));
+        self.converge_as(Freshness::Current).await
+    }
+
+    async fn converge_as(&self, freshness: Freshness) -> Vec<String> {
+        let view = Arc::new(View { freshness, ..sample::view(vec![self.volume.clone()]) });
         self.supervisor.converge_sessions(&view, &self.volume.name).await
     }
 
@@ -105,6 +110,26 @@ async fn a_new_daemon_leaves_a_monitor_alone() {
     let late = ReplicatingNode::on(node.host.clone(), changed);
     assert_eq!(late.converge().await.len(), 0);
     assert!(late.monitors().len() == 1 && late.monitors() != running, "it has missed a setting");
+}
+
+/// The session may have been stopped while the node was off, and the other site be in use.
+#[tokio::test]
+async fn files_alone_start_no_monitor() {
+    let mut node = ReplicatingNode::new();
+    node.volume.sessions[0].state = ReplicationState::Started;
+    node.converge_as(Freshness::Stale).await;
+    assert_eq!(node.monitors(), [0; 0]);
+    node.converge().await;
+    let next = ReplicatingNode::on(node.host.clone(), node.volume.clone());
+    next.converge_as(Freshness::Stale).await;
+    assert_eq!(
+        (next.monitors().len(), next.supervisor.monitors.lock().len()),
+        (1, 1),
+        "it is adopted"
+    );
+    node.volume.sessions[0].state = ReplicationState::Stopped;
+    node.converge_as(Freshness::Stale).await;
+    assert_eq!(node.monitors().len(), 1, "nor do they end one");
 }
 
 /// Time moves by itself while nothing else happens.
@@ -217,7 +242,8 @@ async fn nothing_is_logged_where_somebody_else_has_been_first() {
     let mut volume = sample::volume("v", &["/bricks/a"]);
     volume.sessions.push(sample::session("node3::sv"));
     volume.sessions[0].state = ReplicationState::Started;
-    let view = Arc::new(sample::view(vec![volume.clone()]));
+    let view =
+        Arc::new(View { freshness: Freshness::Current, ..sample::view(vec![volume.clone()]) });
     let start = async || supervisor.converge_sessions(&view, &volume.name).await.concat();
 
     let (folder, elsewhere) = (path("log/geo-replication/v_node3_sv"), path("elsewhere"));
@@ -241,10 +267,7 @@ async fn the_next_daemon_ends_the_monitor_of_a_session_that_was_deleted_meanwhil
     node.be(ReplicationState::Started).await;
     let after_restart = async |volume: Volume| {
         let next = ReplicatingNode::on(node.host.clone(), volume.clone());
-        let view = crate::store::View {
-            freshness: crate::store::Freshness::Current,
-            ..sample::view(vec![volume])
-        };
+        let view = View { freshness: Freshness::Current, ..sample::view(vec![volume]) };
         next.supervisor.converge(Arc::new(view), &[]).await;
         next.monitors()
     };

@@ -71,9 +71,19 @@ impl Supervisor {
         }
         let Some(volume) = volume else { return failures };
         for local in LocalSession::all(volume, view.me) {
-            failures.extend(self.converge_session(local).await.err());
+            if !view.is_from_files() || self.has_wanted_monitor(local).await {
+                failures.extend(self.converge_session(local).await.err());
+            }
         }
         failures
+    }
+
+    /// Whether the session is active, and this daemon has found its monitor or finds it now. Only such a session is looked after by the
+    /// word of the node's files: it has been writing to the other site all along.
+    async fn has_wanted_monitor(&self, local: LocalSession<'_>) -> bool {
+        let is_known = self.monitors.lock().contains_key(&local.key());
+        local.session.state.is_active()
+            && (is_known || self.has_monitor(local.volume, local.session).await)
     }
 
     async fn converge_session(

@@ -448,6 +448,9 @@ async fn a_task_has_a_process_until_it_is_over() {
     let kind = TaskKind::Rebalance;
     let task = Task { id, kind, command: 1, commit_hash: 1, status, bricks: vec![], over: false };
     node.change("v", |v| v.task = Some(task));
+    node.converge().await;
+    assert_eq!(node.supervisor.rebalance(&name("v")), None, "the files may have former bricks");
+    node.view.freshness = Freshness::Current;
     assert_eq!(node.converge().await, [""; 0]);
     let rebalance = |node: &SupervisedNode| node.supervisor.rebalance(&name("v")).unwrap();
     let first = rebalance(&node).process.unwrap();

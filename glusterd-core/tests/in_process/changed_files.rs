@@ -3,11 +3,14 @@
 
 use crate::members::{create, done, formed, set, simple, whole};
 use crate::pool::Pool;
+use crate::renamed::rename;
+use crate::web::with_tokens;
 use coord_api::mem::Mem;
 use glusterd_core::store::Readiness;
 use glusterd_core::store::transfer::Records;
 use std::fs;
 use std::path::Path;
+use std::time::{Duration, SystemTime};
 use xxhash_rust::xxh64::xxh64;
 
 const CREATE: u32 = 4;
@@ -95,9 +98,48 @@ fn a_node_that_stock_has_probed_comes_into_the_pool() {
             }
         }
         copy(&work(0).join("vols"), &work(2).join("vols"));
+        (0..3).for_each(|at| leave_traces_of_stock(&work(at)));
         order.iter().for_each(|at| pool.start(*at));
         has_both(&pool);
     }
+}
+
+/// As the start of stock's daemon does in the files of `v`.
+fn leave_traces_of_stock(work: &Path) {
+    let later = SystemTime::now() + Duration::from_secs(1);
+    for name in ["info", "quota.cksum"] {
+        let file =
+            fs::File::options().append(true).create(true).open(work.join("vols/v").join(name));
+        file.unwrap().set_modified(later).unwrap();
+    }
+}
+
+/// A name is given to one peer, and another one is detached, after a backup of the peers' files.
+#[test]
+fn a_backup_of_the_peers_changes_no_member() {
+    let mut pool = pool(41);
+    let (peers, backup) = (pool.nodes[0].work().join("peers"), tempfile::tempdir().unwrap());
+    copy(&peers, backup.path());
+    with_tokens(&pool, 0);
+    pool.nodes[1].machine.add_local("n2");
+    pool.nodes.iter().for_each(|node| node.machine.set_reachable("n2", true));
+    pool.kill(1);
+    pool.start(1);
+    whole(&pool, 3);
+    assert!(rename(&pool, "h2", "n2").0.is_success());
+    pool.detach(0, "h3").unwrap();
+    pool.until("it is alone", |pool| pool.peers(2).is_empty() && pool.peers(0).len() == 1);
+    pool.settle();
+    let before = pool.view(1).peers.clone();
+    pool.kill(0);
+    copy(backup.path(), &peers);
+    pool.start(0);
+    let question = asked(&pool, 0).unwrap_or_default();
+    assert!(question.contains("node h3") && question.contains("detached"), "{question}");
+    decide(&pool, 0, "service");
+    pool.settle();
+    assert_eq!(pool.view(1).peers, before);
+    assert_eq!(fs::read_dir(peers).unwrap().count(), 1);
 }
 
 fn copy(from: &Path, to: &Path) {

@@ -15,7 +15,7 @@ fn bricks(pool: &Pool) -> Vec<i32> {
     bricks.map(|process| process.pid).collect()
 }
 
-fn rename(pool: &Pool, old: &str, new: &str) -> (StatusCode, String) {
+pub fn rename(pool: &Pool, old: &str, new: &str) -> (StatusCode, String) {
     let request = Request::post(format!("/api/v1/nodes/{old}/rename"))
         .header("authorization", "Bearer 22222222222222222222")
         .header("content-type", "application/json");

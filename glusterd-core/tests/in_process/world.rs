@@ -277,10 +277,14 @@ impl Life<'_> {
     /// Every brick that came out of a snapshot has one, and there are no others.
     fn check_snapshots(&self, view: &View, faults: &mut Vec<String>) {
         let bricks = view.volumes.values().chain(view.snapshot_volumes()).flat_map(|v| &v.bricks);
+        let (kept, pending): (Vec<_>, Vec<_>) = view.unowned.values().partition(|it| {
+            it.left_by.as_ref().is_some_and(|volume| !view.volumes.contains_key(volume))
+        });
+        let bricks = bricks.chain(kept.into_iter().flat_map(|it| &it.bricks));
         let wanted: BTreeSet<String> =
             bricks.filter_map(|brick| Some(brick.mount.as_ref()?.device.clone())).collect();
         let there: BTreeSet<String> = self.world.host.snapshots.names().into_iter().collect();
-        if there != wanted || !view.unowned.is_empty() {
+        if there != wanted || !pending.is_empty() {
             faults
                 .push(format!("brick snapshots {there:?}, wanted {wanted:?}; {:?}", view.unowned));
         }

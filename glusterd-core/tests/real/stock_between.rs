@@ -131,14 +131,18 @@ fn changes_on_both_sides_are_decided_by_an_administrator() {
         field.close_port_from(3, 24007);
         assert_eq!(field.node(3).sh(STOCK).exit, 0);
         field.must(3, &format!("volume set a user.mark files-{side}"));
-        field.must(1, &format!("volume set a user.mark service-{side}"));
+        // The store may be electing a leader in the place of node3.
+        let set = format!("volume set a user.mark service-{side}");
+        field.until(&set, SETTLE, |field| field.gluster(1, &set).exit == 0);
         field.node(3).end("TERM");
         field.heal();
         field.start(3);
 
-        let refused = field.gluster(3, "volume set a user.other x");
-        let told = format!("{}{}", refused.out, refused.err);
-        assert!(refused.exit != 0 && told.contains("coordinator keep"), "{refused:?}");
+        field.until("it asks", SETTLE, |field| {
+            let refused = field.gluster(3, "volume set a user.other x");
+            assert_ne!(refused.exit, 0, "{refused:?}");
+            format!("{}{}", refused.out, refused.err).contains("coordinator keep")
+        });
         let shown = field.node(3).sh("glusterd coordinator keep");
         assert_eq!(shown.exit, 1, "{shown:?}");
         for mark in ["files", "service"] {
@@ -396,7 +400,11 @@ fn a_proxy_of_stock_is_adopted() {
     sandbox.must("volume set v config.gfproxyd on");
     sandbox.must("volume start v");
     let proxy = || sandbox.sh("pgrep -f 'volfile-id gfproxyd/[v]'").out;
-    sandbox.until("it runs", SETTLE, |_| proxy().lines().count() == 1);
+    // Until it has gone into the background it leads no session, and has another pid.
+    sandbox.until("it runs", SETTLE, |_| {
+        let pids = proxy();
+        pids.lines().count() == 1 && sandbox.sh(&format!("ps -o stat= -p {pids}")).out.contains('s')
+    });
     let before = proxy();
     sandbox.end("TERM");
     sandbox.start();
@@ -433,6 +441,52 @@ fn a_backup_that_no_daemon_has_changed_is_written_anew() {
         assert!(node.must("volume info a").contains("Status: Stopped"));
         assert_eq!(bricks(node), "");
     }
+}
+
+/// One node gets its files from before a volume was made anew, and then from before that volume existed.
+#[test]
+fn one_nodes_backup_takes_no_volume_from_the_pool() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    let node = field.node(3);
+    let make = |name: &str, path: &str, backup: &str| {
+        field.must(1, &format!("volume create {name} replica 3 {}", on_each_node(path)));
+        field.must(1, &format!("volume start {name}"));
+        field.agree(&NODES).unwrap();
+        assert_eq!(node.sh(&format!("cp -a /var/lib/glusterd/vols /run/{backup}")).exit, 0);
+    };
+    make("other", "/srv/b/other", "without");
+    make("a", "/srv/b/former", "former");
+    field.must(1, "volume stop a");
+    field.must(1, "volume delete a");
+    make("a", "/srv/b/a", "unused");
+    field.mount("a");
+    let writer = Writer::begin(&field.client);
+    let info = field.must(1, "volume info a");
+    let own_bricks = |node| field.node(node).sh("pgrep -f 'brick-name /srv/b/[a] '").out;
+    let ran = field.each(&NODES, own_bricks);
+    // A backup from the time of stock's daemon has no `trash`.
+    for (restore, is_asked) in [
+        ("rm -r vols && cp -a /run/former vols", false),
+        ("rm -r vols trash && cp -r /run/without vols", true),
+    ] {
+        field.agree(&NODES).unwrap();
+        node.end("TERM");
+        assert_eq!(node.sh(&format!("cd /var/lib/glusterd && {restore}")).exit, 0);
+        field.start(3);
+        if is_asked {
+            field.until("it asks", SETTLE, |_| {
+                assert_eq!(field.must(1, "volume info a"), info, "{restore}");
+                node.sh("glusterd coordinator keep").err.contains("volume a")
+            });
+            assert_ne!(node.sh("glusterd coordinator keep files --yes").exit, 0);
+            assert_eq!(node.sh("glusterd coordinator keep service --yes").exit, 0);
+        }
+        let set = "volume set other user.mark after";
+        field.until(restore, SETTLE, |field| field.gluster(3, set).exit == 0);
+        assert_eq!(field.each(&NODES, |at| field.must(at, "volume info a")), [info.as_str(); 3]);
+        assert_eq!(field.each(&NODES, own_bricks), ran, "{restore}\n{}", field.logs());
+    }
+    writer.end(&field.client);
 }
 
 /// Two nodes have tried this daemon, and the package is purged on the one that was no master.

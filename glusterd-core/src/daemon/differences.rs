@@ -1,0 +1,106 @@
+//! What an administrator reads when this node's files and the coordination service disagree: the lines that differ, and what each
+//! answer does to data and to clients.
+//!
+//! Pure.
+
+use super::decision::risk_line;
+use super::reconcile::IDLE_BARRIER;
+use crate::boot::Side;
+use crate::model::{Brick, Volume};
+use crate::options::{is_bound_to_data, with_stale_attributes};
+use std::collections::BTreeSet;
+
+/// What each answer does to data and to clients; empty, or lines that follow those of [`difference`].
+pub(super) fn risks(files: &Volume, service: &Volume) -> String {
+    let mut told = Vec::new();
+    for (answer, kept, other) in [(Side::Service, service, files), (Side::Files, files, service)] {
+        let is_left_out = |brick: &&Brick| !kept.has_brick_at(brick);
+        let gone: Vec<String> =
+            other.bricks.iter().filter(is_left_out).map(|it| it.spec().to_string()).collect();
+        if !gone.is_empty() {
+            let gone = gone.join(", ");
+            let effect =
+                format!("takes {gone} out of the volume, with all files that only they have");
+            told.push(risk_line(answer, &effect));
+        }
+        if other.is_started() && !kept.is_started() {
+            told.push(risk_line(answer, "stops the volume, and its clients fail"));
+        }
+    }
+    let keys = files.options.iter().chain(service.options.iter()).filter(|it| *it != IDLE_BARRIER);
+    let keys = keys.map(|(key, _)| key);
+    let differs = |key: &&str| {
+        is_bound_to_data(key) && files.options.value(key) != service.options.value(key)
+    };
+    for key in keys.filter(differs).collect::<BTreeSet<_>>() {
+        let change = |from: &Volume, to: &Volume| {
+            let [from, to] = [from, to].map(|it| it.options.value(key).unwrap_or("its default"));
+            format!("changes {key} from {from} to {to}: data or clients may depend on it")
+        };
+        told.push(risk_line(Side::Service, &change(files, service)));
+        // This node runs as its files say. Others may have used what only the service has switched on.
+        let is_switched_on =
+            service.options.value(key).is_some() && service.options.flag(key) != Some(false);
+        if is_switched_on || with_stale_attributes(service).any(|it| it == key) {
+            told.push(risk_line(Side::Files, &change(service, files)));
+        }
+    }
+    told.concat()
+}
+
+/// The same of a volume that the side `without` lacks.
+pub(super) fn risk_of_deletion(volume: &Volume, without: Side) -> String {
+    match volume.is_started() {
+        true => risk_line(without, "ends the volume's bricks, and its clients fail"),
+        false => String::new(),
+    }
+}
+
+/// The lines that only one side has. Passwords stay where they are.
+pub(super) fn difference(what: &str, files: &str, service: &str) -> String {
+    let lines = |text: &str| -> BTreeSet<String> {
+        let shown = |line: &&str| !line.starts_with("password=") && !line.starts_with("username=");
+        text.lines().filter(shown).map(str::to_owned).collect()
+    };
+    let (files, service) = (lines(files), lines(service));
+    let only = |one: &BTreeSet<String>, other: &BTreeSet<String>| {
+        one.difference(other).map(|line| format!("\n    {line}")).collect::<String>()
+    };
+    format!(
+        "{what}\n  this node's files:{}\n  the coordination service:{}",
+        only(&files, &service),
+        only(&service, &files)
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::Status;
+
+    #[test]
+    fn only_what_differs_is_shown() {
+        let text = difference("volume v", "a=1\nb=2\npassword=x\n", "b=3\na=1\npassword=y\n");
+        assert_eq!(
+            text,
+            "volume v\n  this node's files:\n    b=2\n  the coordination service:\n    b=3"
+        );
+    }
+
+    #[test]
+    fn what_an_answer_does_to_data_is_said() {
+        let service =
+            Volume { status: Status::Created, ..crate::supervise::sample::volume("v", &["/a"]) };
+        let mut files = crate::supervise::sample::volume("v", &["/a", "/b"]);
+        files.options.set("features.shard", "on");
+        let told = risks(&files, &service);
+        for part in [
+            "'keep service' takes h:/b out",
+            "'keep service' stops",
+            "'keep service' changes features.shard from on",
+        ] {
+            assert!(told.contains(part), "{told}");
+        }
+        assert!(!told.contains("keep files") && risks(&files, &files).is_empty(), "{told}");
+    }
+}
