@@ -259,6 +259,9 @@ fn removals_that_may_not_be_committed() {
     );
     let undrained = "Brick h2:/b1 is not decommissioned. Use start or force option";
     check(&remove("2", &["h2:/b1"]), &skipped, undrained, STAGED);
+    let mut away = View { me: node(2), ..removing(DefragStatus::Complete) };
+    away.alive.remove(&node(1));
+    check(&commit, &away, "Host node of the brick h1:/b0 is down", STAGED);
     let after = committed(&commit, &removing(DefragStatus::Complete));
     let left: Vec<&str> = after.bricks.iter().map(|brick| brick.path.as_str()).collect();
     assert_eq!(left, ["/b1", "/b2", "/b3"]);

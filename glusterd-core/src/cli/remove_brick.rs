@@ -20,7 +20,7 @@ use super::remove_layout::{Leaving, layout_after, leaving};
 use super::replication::{refuse_renumbered_locks, refuse_while_replicating};
 use super::thin_arbiter::refuse_lost_votes;
 use super::unmoved_files::refuse_unmoved_files;
-use crate::model::{DefragStatus, Kind, Progress, Refusal, Task, TaskKind, Volume};
+use crate::model::{Brick, DefragStatus, Kind, Progress, Refusal, Task, TaskKind, Volume};
 use crate::ops::{Access, CommandHooks, Commit, GetStatus, NodeError, Operation, PlanContext};
 use crate::options::set_client_threads;
 use crate::rpc::Dict;
@@ -161,17 +161,12 @@ impl RemoveBrick {
         let status = PoolStatus::of(responses);
         for (text, at) in self.bricks.iter().zip(&leaving.positions) {
             let brick = &volume.bricks[*at];
-            let fault = if !cx.view.alive.contains(&brick.node) {
-                match brick.node == cx.view.me || cx.view.peers.contains_key(&brick.node) {
-                    true => format!("Host node of the brick {text} is down"),
-                    false => format!("Host node of the brick {text} is not in cluster"),
-                }
-            } else if status.is_online(brick) == Some(true) {
-                continue;
-            } else {
-                format!("Found stopped brick {text}. Use force option to remove the offline brick")
-            };
-            return Err(Refusal::staged(fault));
+            refuse_absent_node(cx.view, brick, text)?;
+            if status.is_online(brick) != Some(true) {
+                return Err(Refusal::staged(format!(
+                    "Found stopped brick {text}. Use force option to remove the offline brick"
+                )));
+            }
         }
         Ok(())
     }
@@ -209,6 +204,16 @@ impl RemoveBrick {
         });
         after
     }
+}
+
+/// Nobody can see which files a brick still has whose node is away. `text`: the brick as it was typed.
+fn refuse_absent_node(view: &View, brick: &Brick, text: &str) -> Result<(), Refusal> {
+    if view.alive.contains(&brick.node) {
+        return Ok(());
+    }
+    let is_member = brick.node == view.me || view.peers.contains_key(&brick.node);
+    let state = if is_member { "down" } else { "not in cluster" };
+    Err(Refusal::staged(format!("Host node of the brick {text} is {state}")))
 }
 
 /// Traces of a task that a removal put an end to, whatever it was: counters gone, the state as it
@@ -285,6 +290,9 @@ impl Operation for RemoveBrick {
             RemovalAction::Commit => {
                 refuse_while_replicating(volume)?;
                 self.check_commit(cx.view, volume, &leaving)?;
+                for (text, at) in self.bricks.iter().zip(&leaving.positions) {
+                    refuse_absent_node(cx.view, &volume.bricks[*at], text)?;
+                }
                 refuse_unmoved_files(cx, volume, &leaving.positions).await?;
                 refuse_lost_attributes(cx, volume, &leaving.positions).await?;
                 refuse_cut_off_mounts(cx, volume, Some(FORCE_GOES_ON)).await?;

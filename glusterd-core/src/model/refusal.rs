@@ -39,6 +39,7 @@ pub mod errno {
     pub const INTERNAL: i32 = 30800;
     pub const ANOTHER_TRANSACTION: i32 = 30802;
     pub const BRICK_DOWN: i32 = 30803;
+    pub const NODE_DOWN: i32 = 30804;
     pub const HARD_LIMIT: i32 = 30805;
     pub const NO_VOLUME: i32 = 30806;
     pub const NO_SNAPSHOT: i32 = 30807;

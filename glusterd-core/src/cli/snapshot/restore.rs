@@ -110,6 +110,11 @@ impl Operation for RestoreSnapshot {
             );
             return Err(refused(text, errno::VOLUME_RUNNING));
         }
+        // The others may be cut off, and their bricks may still take writes, which a restore would discard.
+        // Only members with a session count, since no other one hears of it.
+        if !cx.view.is_server_quorum(&cx.view.alive) {
+            return Err(refused("glusterds are not in quorum".to_owned(), errno::NODE_DOWN));
+        }
         refuse_unstopped_sets(cx, volume).await?;
         check_bricks(cx, &snapshot.volume).await?;
         reply.set_str("snapuuid", snapshot.id.to_string());
@@ -143,7 +148,7 @@ impl Operation for RestoreSnapshot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{SnapshotName, SnapshotOf, Status};
+    use crate::model::{Peer, PeerState, SnapshotName, SnapshotOf, Status};
     use crate::ops::scripted::ScriptedNodes;
     use crate::ops::{BrickSpace, NodeResponse};
     use crate::supervise::sample;
@@ -163,6 +168,21 @@ mod tests {
         let Edit::PutVolume(after) = &commit.edits[0] else { panic!("{commit:?}") };
         assert!(after.options.is_on("changelog.changelog"));
         assert_eq!(after.sessions[0].state, ReplicationState::Stopped);
+    }
+
+    #[test]
+    fn a_minority_restores_nothing() {
+        let volume = Volume { status: Status::Stopped, ..sample::volume("v", &["/b"]) };
+        let (mut view, snapshot) = (sample::view(vec![volume]), sample::snapshot("s", "v"));
+        Arc::make_mut(&mut view.snapshots).insert(snapshot.name.clone(), Arc::new(snapshot));
+        let (id, state) = (sample::OTHER, PeerState::Befriended);
+        Arc::make_mut(&mut view.peers).insert(id, Peer { id, hostnames: vec!["o".into()], state });
+        let nodes = ScriptedNodes::new(|_, _| NodeResponse::Space(Vec::new()));
+        let restore = RestoreSnapshot { name: "s".into() };
+        let refused = nodes.run(&restore, &view, &mut Dict::new()).unwrap_err();
+        assert_eq!((refused.text.as_str(), refused.errno), ("glusterds are not in quorum", 30804));
+        let view = sample::with_global(view, "cluster.server-quorum-ratio", "50%");
+        assert!(nodes.run(&restore, &view, &mut Dict::new()).is_ok());
     }
 
     #[test]
