@@ -130,10 +130,11 @@ async fn could_encrypt(host: &dyn Host, asked: &CheckEncryption) -> Result<(), S
     }
     if let Some(folders) = revoked {
         // OpenSSL takes a list.
-        let found = join_all(folders.split(':').map(|folder| host.is_directory(folder))).await;
-        if !found.contains(&true) {
+        let found = join_all(folders.split(':').map(|folder| host.list(folder))).await;
+        if !found.iter().flatten().flatten().any(|name| is_hashed_list(name)) {
             return Err(format!(
-                "ssl.crl-path {folders} is no directory: bricks would refuse every certificate"
+                "ssl.crl-path {folders} is no directory with a list of revoked certificates under its hashed name, as \
+                 'openssl rehash' makes it: bricks would refuse every certificate"
             ));
         }
     }
@@ -145,6 +146,12 @@ async fn could_encrypt(host: &dyn Host, asked: &CheckEncryption) -> Result<(), S
         // Without the program nobody can say.
         _ => Ok(()),
     }
+}
+
+/// OpenSSL looks for an issuer's first list under the hash of the issuer's name, in eight hexadecimal digits, and `.r0`.
+fn is_hashed_list(name: &str) -> bool {
+    let is_hash = |hash: &str| hash.len() == 8 && hash.bytes().all(|it| it.is_ascii_hexdigit());
+    name.strip_suffix(".r0").is_some_and(is_hash)
 }
 
 /// What `openssl` prints with these arguments. `None`: it fails, or is not installed.
@@ -217,7 +224,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| Some(folder.path().join(name).display().to_string());
         let make = "for name in a b; do openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=n \
-                    -keyout $name.key -out $name.pem || exit; done";
+                    -keyout $name.key -out $name.pem || exit; done; mkdir plain; touch 0123abcd.r0 plain/crl.pem";
         let made =
             std::process::Command::new("sh").args(["-c", make]).current_dir(&folder).output();
         assert!(made.unwrap().status.success());
@@ -226,6 +233,7 @@ mod tests {
             ("a.key", "", ""),
             ("b.key", "", "is not the key"),
             ("a.key", "lists", "is no directory"),
+            ("a.key", "plain", "under its hashed name"),
         ] {
             let (certificate, key, revoked) = (path("a.pem"), path(key), path(lists));
             let asked = CheckEncryption {
