@@ -50,7 +50,7 @@ pub enum OperatorCommand {
 
 #[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
 pub enum BrickCommand {
-    /// Deletes what is left where a restored or cloned volume has got other bricks; its files are gone
+    /// Deletes what is left where a restored or cloned volume was deleted or has got other bricks; its files are gone
     Delete {
         /// As 'glusterd health' names it: HOST:PATH
         brick: String,

@@ -9,11 +9,12 @@
 use super::reconcile::taken_volume;
 use super::restored_volume::{OptionDifference, RestoredVolumes, merged_options, started_like};
 use crate::model::{
-    Brick, BrickRef, Global, HostRename, Peer, SnapshotName, Volume, VolumeName, VolumeSnapshot,
+    Brick, BrickRef, Global, HostRename, Peer, SnapshotName, UnownedBricks, Volume, VolumeName,
+    VolumeSnapshot,
 };
 use crate::options::rename_master;
 use crate::store::keys::{CONFIG, RecordKind};
-use crate::store::records::{self, decode_volume, encode_volume};
+use crate::store::records::{self, Record, decode_volume, encode_volume};
 use crate::store::transfer::Records;
 use crate::store::{Pool, View};
 use coord_api::Key;
@@ -158,20 +159,48 @@ pub fn count_pool_options_as_newer(records: &mut Records, known: &Global) -> Vec
 pub fn drop_restored_snapshots(records: &mut Records, files: &View) -> Vec<SnapshotName> {
     let bricks = files.volumes.values().flat_map(|volume| &volume.bricks);
     let in_use: BTreeSet<BrickRef> = bricks.map(Brick::reference).collect();
-    let (pool, mut revived) = (records.pool, Vec::new());
-    records.values.retain(|name, value| {
-        let is_snapshot = Key::new(&CONFIG, name)
-            .is_ok_and(|key| matches!(pool.holds(&key), RecordKind::Snapshot));
-        let saved = is_snapshot.then(|| records::decode::<VolumeSnapshot>(value).ok()).flatten();
-        let Some(saved) = saved else { return true };
-        let is_restored =
-            saved.volume.bricks.iter().any(|brick| in_use.contains(&brick.reference()));
-        if !is_restored && !files.snapshots.contains_key(&saved.name) {
-            revived.push(saved.name);
+    drop_snapshots_on(records, &in_use);
+    let saved = decoded::<VolumeSnapshot>(records, RecordKind::Snapshot).map(|it| it.name);
+    saved.filter(|name| !files.snapshots.contains_key(name)).collect()
+}
+
+/// Bricks that volumes have left since the backup stay on record, unless a volume of the backup has them. Takes out the snapshots
+/// whose bricks they were, and returns those: deleting one would delete what was written after its restore. `replaced`: the
+/// records that the backup takes the place of.
+pub fn keep_unused_bricks(records: &mut Records, replaced: &Records) -> Vec<SnapshotName> {
+    let bricks = volumes(records).into_iter().flat_map(|(volume, _)| volume.bricks);
+    let in_use: BTreeSet<BrickRef> = bricks.map(|brick| brick.reference()).collect();
+    let mut unused = BTreeSet::new();
+    for mut left in decoded::<UnownedBricks>(replaced, RecordKind::Unowned) {
+        left.bricks.retain(|brick| !in_use.contains(&brick.reference()));
+        if left.left_by.is_some() && !left.bricks.is_empty() {
+            unused.extend(left.bricks.iter().map(Brick::reference));
+            let key = records.pool.unowned(&left).name().to_owned();
+            records.values.insert(key, records::encode(&left).into());
         }
-        !is_restored
-    });
-    revived
+    }
+    drop_snapshots_on(records, &unused)
+}
+
+/// Returns the names of those that it has taken out.
+fn drop_snapshots_on(records: &mut Records, bricks: &BTreeSet<BrickRef>) -> Vec<SnapshotName> {
+    let has_one = |saved: &VolumeSnapshot| {
+        saved.volume.bricks.iter().any(|brick| bricks.contains(&brick.reference()))
+    };
+    let saved = decoded(records, RecordKind::Snapshot).filter(has_one);
+    let names = Vec::from_iter(saved.map(|saved| saved.name));
+    for name in &names {
+        records.values.remove(records.pool.snapshot(name).name());
+    }
+    names
+}
+
+/// The records of one kind that can be read.
+fn decoded<T: Record>(records: &Records, kind: RecordKind) -> impl Iterator<Item = T> {
+    let is_meant =
+        move |name: &str| Key::new(&CONFIG, name).is_ok_and(|key| records.pool.holds(&key) == kind);
+    let values = records.values.iter().filter(move |(name, _)| is_meant(name));
+    values.filter_map(|(_, value)| records::decode(value).ok())
 }
 
 /// Nodes that are still beyond a quorum which was forced since the backup have to ask when they return. `replaced`: the

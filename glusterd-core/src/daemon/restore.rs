@@ -4,8 +4,8 @@ use super::address::stopped_store;
 use super::answer::CommandAnswer;
 use super::backup::{
     count_as_newer, count_pool_options_as_newer, drop_restored_snapshots, keep_forced_quorums,
-    keep_names, keep_others, keep_snapshots, stop_removals, stop_replication, told_removal,
-    volume_names,
+    keep_names, keep_others, keep_snapshots, keep_unused_bricks, stop_removals, stop_replication,
+    told_removal, volume_names,
 };
 use super::dump_file::load;
 use super::force::{nobody_has_gone_on, note_restore};
@@ -62,7 +62,7 @@ impl Relocation {
         }
         let is_member = |node: &NodeId| nodes.contains_key(node) || is_own_pool || url == LOCAL;
         let node = noted.filter(is_member);
-        let kept = self.keep_what_runs(&mut records, is_own_pool).await?;
+        let mut kept = self.keep_what_runs(&mut records, is_own_pool).await?;
         if !force && node.is_some() {
             ensure!(!kept.has_lost_files || nodes.len() <= 1, LOST_FILES);
             let used = without_parameters(self.settings.coordinator.url.as_str());
@@ -73,6 +73,8 @@ impl Relocation {
         // Records that cannot be read may be why the backup is needed.
         if replace && let Ok(replaced) = Records::read(&*service.store, records.pool).await {
             keep_forced_quorums(&mut records, &replaced);
+            kept.restored_snapshots = keep_unused_bricks(&mut records, &replaced);
+            kept.revived_snapshots.retain(|name| !kept.restored_snapshots.contains(name));
         }
         let changed = self.write(&service, &records, node, replace).await?;
         let there = service.generation(records.pool).await?;
@@ -100,7 +102,8 @@ impl Relocation {
             ),
             fields: json!({"pool": pool, "records": count, "written": changed, "to": url, "kept": volumes.kept,
                 "kept_snapshots": kept.snapshots, "renamed": kept.renamed, "returned": kept.returned, "revived": kept.revived,
-                "revived_snapshots": kept.revived_snapshots, "options": volumes.options, "started": volumes.started,
+                "revived_snapshots": kept.revived_snapshots, "restored_snapshots": kept.restored_snapshots,
+                "options": volumes.options, "started": volumes.started,
                 "stopped_removals": kept.stopped_removals, "stopped_sessions": volumes.stopped_sessions, "next": next.trim_end()}),
         })
     }
@@ -225,6 +228,8 @@ struct KeptAtRestore {
     /// Volumes that were deleted since the backup, and are there again.
     revived: Vec<VolumeName>,
     revived_snapshots: Vec<SnapshotName>,
+    /// Snapshots that were restored since the backup, and whose bricks no volume has any more.
+    restored_snapshots: Vec<SnapshotName>,
     stopped_removals: Vec<VolumeName>,
     /// The node knows nothing of the pool, so nothing can be kept.
     has_lost_files: bool,
@@ -258,7 +263,16 @@ impl KeptAtRestore {
             format!("volume {name}: deleted since the backup, and there again; unless it is to come back, stop and delete it\n")
         }));
         lines.extend(self.revived_snapshots.iter().map(|name| {
-            format!("snapshot {name}: not in this node's files, and listed again; if it was deleted, so was its data: delete it again\n")
+            format!(
+                "snapshot {name}: not in this node's files, and listed again; if it was deleted, so was its data: delete it again. \
+                 If it was restored, its bricks may hold the volume's latest files, which deleting it would delete\n"
+            )
+        }));
+        lines.extend(self.restored_snapshots.iter().map(|name| {
+            format!(
+                "snapshot {name}: restored since the backup, and not listed again; what its volume got afterwards is on the bricks \
+                 that 'glusterd health' names as unused\n"
+            )
         }));
         lines.extend(
             self.volumes.started.iter().map(|name| {

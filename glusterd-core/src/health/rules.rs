@@ -315,15 +315,19 @@ fn schedule_late(late: &LateSnapshot) -> Finding {
     of_volume(volume, finding("schedule-late", Severity::Warning, name, reason, remedy))
 }
 
-/// What is left where a volume that came out of a snapshot has got other bricks.
+/// What is left where a volume that came out of a snapshot was deleted, or has got other bricks.
 fn unused_bricks(view: &View, left: &UnownedBricks) -> Vec<Finding> {
     let Some(volume) = &left.left_by else { return Vec::new() };
     let one = |brick: &Brick| {
-        let brick = brick.spec().to_string();
-        let reason = format!("{brick} is no brick of {volume} any more, and still has its files");
+        // The daemon does not mount it again after a reboot.
+        let device = brick.mount.as_ref().map(|it| format!(" (on {}, {})", it.device, it.options));
+        let (device, brick) = (device.unwrap_or_default(), brick.spec().to_string());
+        let reason =
+            format!("{brick} is no brick of {volume} any more, and still has its files{device}");
         let remedy = format!(
-            "When {volume} has nothing to heal ('gluster volume heal {volume} info') and lacks no files: 'glusterd \
-             brick delete {brick} --yes'"
+            "When its files are not needed any more: 'glusterd brick delete {brick} --yes'. That deletes its whole file \
+             system, so make no other brick there. If {volume} was not deleted, wait until it has nothing to heal \
+             ('gluster volume heal {volume} info') and lacks no files"
         );
         let volume = volume.as_str();
         of_volume(volume, finding("brick-unused", Severity::Notice, &brick, reason, remedy))

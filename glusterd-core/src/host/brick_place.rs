@@ -67,7 +67,7 @@ pub(super) fn refuse_snapshot_file_system(path: &str, place: &BrickPlace) -> Res
     match also_shown_below(&String::from_utf8_lossy(&info), &place.real_path, SNAPSHOT_MOUNTS) {
         None => Ok(()),
         Some(mount) => Err(format!(
-            "{path} would lie on the file system of a snapshot ({mount}), which is deleted with the volume that it was made for"
+            "{path} would lie on the file system of a snapshot ({mount}), which belongs to the volume that it was made for"
         )),
     }
 }

@@ -58,7 +58,7 @@ pub struct UnownedBricks {
     /// The node whose command is making them; `None`: they are to be removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maker: Option<NodeId>,
-    /// The volume that has other bricks in their place, or fewer: they stay until an administrator deletes them.
+    /// The volume that was deleted, or has other bricks or fewer now: they stay until an administrator deletes them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left_by: Option<VolumeName>,
     pub bricks: Vec<Brick>,

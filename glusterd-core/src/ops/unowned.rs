@@ -76,12 +76,17 @@ impl LocalNode {
         // A store that was set back may say so of bricks that this node serves.
         let served = self.converger.with_kept(&view);
         let volumes = || served.volumes.values().chain(served.snapshot_volumes());
-        let is_served = |brick: &Brick| {
-            volumes().flat_map(|volume| &volume.bricks).any(|own| brick.carries(own))
+        // Such a record outlasts the volume, whose bricks stay until an administrator deletes them.
+        let unused = || view.unowned.values().filter(|it| it.left_by.is_some());
+        let stays = |brick: &&Brick| {
+            let of_volumes = volumes().flat_map(|volume| &volume.bricks);
+            of_volumes.chain(unused().flat_map(|it| &it.bricks)).any(|own| brick.carries(own))
         };
-        if let Some(brick) = unowned.and_then(|it| it.bricks.iter().find(|brick| is_served(brick)))
-        {
-            return Err(format!("{} or its file system is a volume's, and stays", brick.spec()));
+        if let Some(brick) = unowned.and_then(|it| it.bricks.iter().find(stays)) {
+            return Err(format!(
+                "{} or its file system is or was a volume's, and stays",
+                brick.spec()
+            ));
         }
         match unowned.filter(|unowned| unowned.are_on(view.me)) {
             Some(unowned) => self.supervisor.remove_bricks(&view, unowned).await,

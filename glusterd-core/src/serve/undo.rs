@@ -144,7 +144,9 @@ fn is_back(view: &View, one: &Difference) -> bool {
 fn advice_for_deleted(entry: &HistoryEntry, deletion: &Difference) -> Refusal {
     let (name, before) = (&deletion.volume, deletion.before.as_deref().unwrap_or_default());
     if before.contains(&format!(":{SNAPSHOT_MOUNTS}/")) {
-        return no(format!("{name} was deleted with its bricks, which had come out of a snapshot"));
+        return no(format!(
+            "{name} had come out of a snapshot, and no volume can be created on its bricks. 'glusterd health' names those that still have its files"
+        ));
     }
     let options = entry.differences.iter().filter(|one| one.volume == *name && *one != deletion);
     let options = options.filter_map(|one| Some(format!("{} {}", one.what, one.before.as_ref()?)));
@@ -540,7 +542,7 @@ mod tests {
         check(|_| {}, [Some("volume"), None, Some("")], Err("may hold files"));
         check(|_| {}, [Some("volume"), Some("h:/a"), None], Err("with the same bricks"));
         let on_snapshot = Some("h:/run/gluster/snaps/ab/brick1/b");
-        check(|_| {}, [Some("volume"), on_snapshot, None], Err("deleted with its bricks"));
+        check(|_| {}, [Some("volume"), on_snapshot, None], Err("had come out of a snapshot"));
         check(|_| {}, [Some("bricks"), Some("h:/a"), Some("h:/b")], Err("replace-brick"));
     }
 }

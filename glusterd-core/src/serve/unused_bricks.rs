@@ -1,4 +1,4 @@
-//! Deletes for good what is left where a volume that came out of a snapshot has got other bricks, or fewer.
+//! Deletes for good what is left where a volume that came out of a snapshot was deleted, or has got other bricks or fewer.
 //!
 //! Nobody does so unasked: files may be there alone.
 

@@ -3,7 +3,8 @@
 //! Pure. Whoever changes a volume need not think of them: every change that leaves some behind says so in a
 //! record of its own, and each node removes its own, also when it was away. Nothing is orphaned.
 //!
-//! Bricks that a volume is relieved of may have files that the others lack: these stay, as on any other disk.
+//! The bricks of a deleted volume, and those that a volume is relieved of, may have files that are nowhere else: these stay, as on
+//! any other disk.
 
 use super::edit::Edit;
 use super::view::View;
@@ -46,20 +47,23 @@ pub fn abandoned(view: &View, edits: &[Edit]) -> Option<UnownedBricks> {
     let is_left = |brick: &&Brick| brick.mount.is_some() && !kept.contains(&brick.reference());
     let bricks: Vec<Brick> = bricks.filter(is_left).cloned().collect();
     let first = bricks.first()?;
-    let left_by = edits.iter().find_map(|edit| relieved(view, edit, &bricks));
+    let left_by = edits.iter().find_map(|edit| left_by(view, edit, &bricks));
     // The path has the id of the snapshot in it, so that no other change leaves the same behind.
     let hash = |seed| u128::from(xxh64(first.path.as_bytes(), seed));
     let id = Uuid::from_u128(hash(0) << 64 | hash(1));
     Some(UnownedBricks { id, maker: None, left_by, bricks })
 }
 
-/// The volume, if it has lost one of the bricks and is the same otherwise: it was not restored.
-fn relieved(view: &View, edit: &Edit, left: &[Brick]) -> Option<VolumeName> {
-    let Edit::PutVolume(after) = edit else { return None };
-    let before = view.volumes.get(&after.name)?;
-    let had_one = before.bricks.iter().any(|brick| left.contains(brick));
-    let is_same = before.id == after.id && before.restored_from_snap == after.restored_from_snap;
-    (is_same && had_one).then(|| after.name.clone())
+/// The volume that had one of the bricks, if it is deleted or has lost them in another way than by a restore.
+fn left_by(view: &View, edit: &Edit, left: &[Brick]) -> Option<VolumeName> {
+    let before = match edit {
+        Edit::DeleteVolume(name) => view.volumes.get(name)?,
+        Edit::PutVolume(after) => view.volumes.get(&after.name).filter(|before| {
+            before.id == after.id && before.restored_from_snap == after.restored_from_snap
+        })?,
+        _ => return None,
+    };
+    before.bricks.iter().any(|brick| left.contains(brick)).then(|| before.name.clone())
 }
 
 #[cfg(test)]
@@ -138,7 +142,6 @@ mod tests {
         let restored =
             |numbers: &[u32]| Volume { restored_from_snap: snapshot.id, ..volume("c", numbers) };
         check(std::slice::from_ref(&drop), &[1, 2], false);
-        check(&[Edit::DeleteVolume(clone.name.clone())], &[3, 4], false);
         check(&[put(clone)], &[], false);
         check(&[Edit::PutSnapshot(Box::new(snapshot.clone()))], &[], false);
         // Restored: what the volume had is left, what the snapshot had is the volume's.
@@ -155,6 +158,11 @@ mod tests {
         let is_used = |path: &str| sample::view(vec![sample::volume("w", &[path])]).is_used(&brick);
         assert!(is_used("/run/gluster/snaps/a/brick1/w"));
         assert!(!is_used("/run/gluster/snaps/a/brick10/w"));
+    }
+
+    #[test]
+    fn the_bricks_of_a_deleted_volume_stay() {
+        check(&[Edit::DeleteVolume(sample::name("c"))], &[3, 4], true);
     }
 
     /// `remove-brick`, and `replace-brick`.

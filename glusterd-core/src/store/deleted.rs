@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use xxhash_rust::xxh64::xxh64;
 
-/// Deletions that the marker tells of. None happens while a member is down, so nodes are behind by
+/// Deletions that the marker tells of. Few happen while a member is down, so nodes are behind by
 /// a few at most.
 const KEPT: usize = 100;
 /// Deletions that a daemon remembers while it runs.

@@ -123,10 +123,10 @@ impl View {
     }
 
     /// Whether the volume may be deleted while nodes are away: none of its nodes has a session. If they are lost for good, they cannot
-    /// be detached before. A clone or a restored volume is left out, since a node that returned would delete its files.
+    /// be detached before.
     pub fn is_out_of_reach(&self, volume: &Volume) -> bool {
         let is_up = |node| node == self.me || self.alive.contains(&node);
-        volume.bricks.iter().all(|brick| !is_up(brick.node) && brick.mount.is_none())
+        volume.bricks.iter().all(|brick| !is_up(brick.node))
     }
 
     /// Whether a volume has the brick, or another one on its file system.

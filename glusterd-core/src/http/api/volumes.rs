@@ -117,7 +117,7 @@ fn wish(new: &NewVolume, size: u64) -> Result<GivenCommand, &'static str> {
     Ok(GivenCommand::own(&WISH_VOLUME, words, &pairs))
 }
 
-/// Delete a stopped volume; the files stay on its bricks, but for bricks that came out of a snapshot
+/// Delete a stopped volume; the files stay on its bricks
 #[utoipa::path(delete, path = "/volumes/{name}", tag = "volumes", operation_id = "delete_volume",
     params(("name" = String, Path), IfMatch),
     responses((status = 204, description = "It is gone"), Problems))]

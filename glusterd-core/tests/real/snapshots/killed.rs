@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{copies, make_bricks, on_thin_volumes};
+use super::{copies, delete_unused_bricks, make_bricks, on_thin_volumes};
 use crate::dice::{Random, setting};
 use crate::field::{Backend, Field, Plan, SETTLE};
 use crate::writer::Writer;
@@ -108,6 +108,10 @@ fn settled(field: &Field, place: &str) -> Seen {
             && copies.iter().all(|count| *count == first.copies())
         {
             return first.clone();
+        }
+        // The bricks of a deleted clone stay until somebody deletes them.
+        if place.contains("volume delete") || place == command(0) {
+            delete_unused_bricks(field.node(1));
         }
         assert!(Instant::now() < end, "{place}: {copies:?} of {seen:?}\n{}", field.logs());
         std::thread::sleep(Duration::from_millis(200));

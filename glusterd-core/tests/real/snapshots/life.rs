@@ -1,6 +1,6 @@
 //! One machine: every command, its texts, and what is left.
 
-use super::{SETTLE, copies, machine, make_bricks, mount, must, own_mounts};
+use super::{SETTLE, copies, delete_last_copies, machine, make_bricks, mount, must, own_mounts};
 use crate::operators::finds;
 use crate::sandbox::{Kind, Sandbox, is_release_11};
 use std::time::Duration;
@@ -99,7 +99,11 @@ fn a_volume_is_restored_and_cloned() {
         machine.gluster(&format!("volume stop {volume}"));
         machine.must(&format!("volume delete {volume}"));
     }
-    assert_eq!((copies(&machine).len(), own_mounts(&machine)), (0, 0));
+    // As under stock's daemon, deleting a volume deletes no files.
+    finds(&machine, &["brick-unused"; 6], 0);
+    assert_eq!(must(&machine, "cat /run/gluster/snaps/*/brick?/brick/file | grep -c .").out, "6\n");
+    delete_last_copies(&machine, 6);
+    assert_eq!(own_mounts(&machine), 0);
 }
 
 /// A restored volume has bricks that came out of a snapshot. What it leaves of them has files.
@@ -309,8 +313,34 @@ fn snapshots_of_a_former_build_are_closed_to_users() {
     for line in ["snapshot delete s", "volume stop c", "volume delete c"] {
         machine.must(line);
     }
-    assert_eq!(
-        (copies(&machine), must(&machine, "find /run/top -maxdepth 1 -type l").out),
-        (vec![], String::new())
-    );
+    delete_last_copies(&machine, 3);
+    machine.until("no link is left", SETTLE, |it| {
+        must(it, "find /run/top -maxdepth 1 -type l").out.is_empty()
+    });
+}
+
+#[test]
+fn a_backup_of_the_files_changes_no_snapshot() {
+    let machine = machine();
+    let create = |name: &str| machine.must(&format!("snapshot create {name} v no-timestamp"));
+    for name in ["nightly", "deleted"] {
+        create(name);
+    }
+    must(&machine, "cp -a /var/lib/glusterd/snaps /run/backup");
+    machine.must("snapshot delete all");
+    for name in ["nightly", "later"] {
+        create(name);
+    }
+    let info = machine.must("snapshot info");
+    machine.end("TERM");
+    must(&machine, "cd /var/lib/glusterd && rm -r snaps trash && cp -r /run/backup snaps");
+    machine.start();
+    let asked = machine.sh("glusterd coordinator keep").err;
+    assert!(asked.contains("snapshot later"), "{asked}\n{}", machine.must("snapshot info"));
+    must(&machine, "glusterd coordinator keep service --yes");
+    assert_eq!(machine.must("snapshot info"), info);
+    machine.until("the files are written anew", SETTLE, |machine| {
+        machine.sh("ls /var/lib/glusterd/snaps").out == "later\nnightly\n"
+    });
+    machine.must("snapshot activate nightly");
 }

@@ -51,6 +51,20 @@ pub fn copies(machine: &Sandbox) -> Vec<String> {
     names.lines().map(str::trim).filter(|name| name.contains('_')).map(str::to_owned).collect()
 }
 
+/// Gives the commands with which `glusterd health` says to delete bricks that no volume has.
+pub fn delete_unused_bricks(machine: &Sandbox) {
+    machine.sh("glusterd health | grep -o 'glusterd brick delete [^ ]* --yes' | sh");
+}
+
+/// Deleted volumes have left `count` brick snapshots, which go when the administrator says so.
+fn delete_last_copies(machine: &Sandbox, count: usize) {
+    assert_eq!(copies(machine).len(), count);
+    machine.until("the unused bricks are deleted", SETTLE, |machine| {
+        delete_unused_bricks(machine);
+        copies(machine).is_empty()
+    });
+}
+
 /// Long enough for processes on a busy machine.
 const SETTLE: Duration = Duration::from_secs(60);
 

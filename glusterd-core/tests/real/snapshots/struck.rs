@@ -1,7 +1,10 @@
 //! Every command on snapshots once, in a life in which the daemon dies in the middle of a `create` and of a
 //! `restore`. Short enough to be run on thin volumes as well, in the gate.
 
-use super::{Done, SETTLE, Sandbox, copies, machine, mount, must, on_thin_volumes, own_mounts};
+use super::{
+    Done, SETTLE, Sandbox, copies, delete_last_copies, machine, mount, must, on_thin_volumes,
+    own_mounts,
+};
 use crate::documents::repository;
 use crate::unreadable::{HANG, is_online};
 use std::process::Command;
@@ -63,7 +66,8 @@ fn a_daemon_that_dies_leaves_all_or_nothing() {
     for volume in ["v", "c"] {
         machine.must(&format!("volume delete {volume}"));
     }
-    assert_eq!((copies(&machine).len(), own_mounts(&machine)), (0, 0));
+    delete_last_copies(&machine, 6);
+    assert_eq!(own_mounts(&machine), 0);
 
     // A snapshot of the whole file system would have the brick in another place.
     must(&machine, "mkdir /srv/b1/part /srv/bound && mount --bind /srv/b1/part /srv/bound");
@@ -98,7 +102,12 @@ fn no_snapshot_is_made_if_a_brick_has_let_writers_go_on() {
     machine.until("nothing left", SETTLE, |machine| copies(machine).is_empty());
     machine.must("volume reset v features.barrier-timeout");
     machine.must("volume set v changelog.changelog on");
-    machine.must("snapshot create s v no-timestamp");
+    // A brick may load the new volfile only now.
+    machine.until("a snapshot", SETTLE, |machine| {
+        let said = machine.gluster("snapshot create s v no-timestamp");
+        assert!(said.exit == 0 || said.err.contains("held back long enough"), "{said:?}");
+        said.exit == 0
+    });
 }
 
 #[test]
@@ -130,4 +139,57 @@ fn a_disk_that_hangs_below_a_clone_keeps_no_other_brick_down() {
     must(&machine, &format!("mv {late}.away {late}"));
     machine.until("the late brick runs", SETTLE, |it| is_online(it, &format!("w node1:{late}")));
     must(&machine, "kill $(cat /run/disk.pid)");
+}
+
+const DUMP: &str = "glusterd coordinator dump local: /run/before.json";
+
+/// Returns what the restore has said.
+fn restore_dump(machine: &Sandbox) -> String {
+    machine.end("TERM");
+    let said = must(machine, "glusterd coordinator restore --replace /run/before.json local:").out;
+    machine.start();
+    said
+}
+
+/// Deleting that snapshot, by hand or by `auto-delete`, would delete the volume's latest files.
+#[test]
+fn a_backup_does_not_make_a_snapshot_of_the_bricks_of_a_deleted_volume() {
+    let machine = machine();
+    must(&machine, "umount /mnt/m");
+    machine.must("snapshot create s v no-timestamp");
+    must(&machine, DUMP);
+    for line in ["volume stop v", "snapshot restore s", "volume delete v"] {
+        machine.must(line);
+    }
+    let said = restore_dump(&machine);
+    assert!(said.contains("snapshot s: restored since the backup"), "{said}");
+    assert_eq!(machine.must("snapshot list"), "No snapshots present\n");
+    delete_last_copies(&machine, 3);
+}
+
+/// The backup says that the clone's bricks are being made, so they count as left over by a command that has died.
+#[test]
+fn a_backup_from_the_making_of_a_clone_does_not_delete_its_files_with_it() {
+    let (machine, (taker, word)) = (machine(), taker());
+    machine.must("snapshot create s v no-timestamp");
+    machine.must("snapshot activate s");
+    let our_dump = format!("{}/{DUMP}", crate::sandbox::our_folder());
+    machine.intercept(
+        taker,
+        word,
+        &format!("mkdir /run/once 2> /dev/null && {our_dump} > /run/dumped 2>&1"),
+    );
+    machine.must("snapshot clone c s");
+    must(&machine, "cat /run/dumped; grep -q 'unowned.*made' /run/before.json");
+    restore_dump(&machine);
+    let refusals =
+        || machine.read("/var/log/glusterfs/glusterd.log").matches("a volume's, and stays").count();
+    machine.until("the removal is refused", SETTLE, |_| refusals() > 0);
+    machine.must("volume delete c");
+    let before = refusals();
+    machine.must("volume set v user.mark 1");
+    machine.until("it is tried again", SETTLE, |it| refusals() > before || copies(it).len() < 6);
+    machine.must("snapshot delete s");
+    machine.until("the snapshot is removed", SETTLE, |machine| copies(machine).len() <= 3);
+    delete_last_copies(&machine, 3);
 }
