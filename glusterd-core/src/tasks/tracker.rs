@@ -51,6 +51,8 @@ struct LastReport {
     adopted: bool,
     /// It has failed before it saw a file, while other nodes may still be starting.
     was_early: bool,
+    /// Until when such a failure does not count. No command has made sure that all daemons are up when this daemon launches a process by itself.
+    early_until: Option<Instant>,
     /// When its log is looked at for `missed_folders`, unless it is through before.
     judge_at: Option<Instant>,
     /// It may pass over folders.
@@ -134,6 +136,10 @@ impl TaskTracker {
                 gone_since: None,
                 adopted: observed.adopted,
                 was_early: false,
+                early_until: self
+                    .inherited
+                    .contains(&observed.task)
+                    .then(|| self.begun + OTHERS_START),
                 judge_at: Some(Instant::now() + CONNECT_TIME),
                 missed_folders: false,
                 repeats: 0,
@@ -163,9 +169,8 @@ impl TaskTracker {
         let now = RebalanceState::read(report);
         let has_failed_at_once =
             now.status == DefragStatus::Failed.code() && now.counts.scanned == 0;
-        last.was_early = has_failed_at_once
-            && self.inherited.contains(&last.task)
-            && self.begun.elapsed() < OTHERS_START;
+        last.was_early =
+            has_failed_at_once && last.early_until.is_some_and(|until| Instant::now() < until);
         if last.was_early {
             return tracing::info!(volume = %name, "the rebalance process does not reach all bricks yet");
         }
@@ -179,6 +184,7 @@ impl TaskTracker {
         let was_interrupted = last.adopted && now.status == DefragStatus::Stopped.code();
         let is_repeated = was_interrupted || last.missed_folders && last.repeats < REPEATS_MAX;
         if is_repeated && volume.is_some() {
+            last.status = DefragStatus::Started;
             return;
         }
         // The removal of bricks is not committed then.
@@ -211,7 +217,10 @@ impl TaskTracker {
                 }
                 last.repeat_at = None;
                 tracing::info!(volume = %name, "the rebalance process has not finished; once more");
-                last.repeats += u8::from(std::mem::take(&mut last.missed_folders));
+                if std::mem::take(&mut last.missed_folders) && last.repeats < REPEATS_MAX {
+                    last.repeats += 1;
+                    last.early_until = Some(Instant::now() + OTHERS_START);
+                }
                 last.judge_at = Some(Instant::now() + CONNECT_TIME);
                 // The next one may end before it is seen to run.
                 (last.was_early, last.adopted, last.gone_since) = (false, false, None);
