@@ -122,7 +122,16 @@ impl DaemonParts {
         tokio::spawn(remove_unowned(local.clone()));
         tokio::spawn(TaskTracker::new(store.clone(), parts.supervisor.clone()).run(unread));
         tokio::spawn(follow_release(store.clone(), host.clone()));
+        parts.expect_own_bricks();
         Ok(parts)
+    }
+
+    /// Clients are served before the running bricks are found. A mount that was told of no port would begin without them.
+    fn expect_own_bricks(&self) {
+        let view = self.converger.with_kept(&self.store.view());
+        let started = view.started().chain(view.snapshot_volumes().filter(|it| it.is_started()));
+        let own = started.flat_map(|volume| volume.local_bricks(view.me));
+        self.ports.expect(&Vec::from_iter(own.map(|(_, brick)| brick.path.clone())));
     }
 
     /// `files`: what they say. `reports` takes what rebalance processes say.

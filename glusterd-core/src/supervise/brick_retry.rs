@@ -101,6 +101,7 @@ impl Supervisor {
         let before = self.bricks.lock().get(key).filter(|record| record.epoch == epoch).cloned();
         let before = before.and_then(|record| record.retry);
         let retry = next_retry(before.as_ref(), why, Instant::now());
+        self.ports.expect_no_more(&brick.path);
         self.record_brick(volume, brick, key, State::Dead);
         self.change_brick(key, |record| record.retry = Some(retry));
         if before.is_none_or(|before| before.why != why) {

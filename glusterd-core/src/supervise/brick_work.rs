@@ -357,6 +357,7 @@ impl Supervisor {
     /// A brick that should not run and of which nothing is known: it may be from before this daemon.
     async fn stop_stray(&self, view: &View, key: &BrickKey) -> Result<(), String> {
         let Some((volume, brick)) = key.find(view) else { return Ok(()) };
+        self.ports.expect_no_more(&brick.path);
         self.end_unrecorded(view, key).await?;
         self.unlink(&self.host.dirs().brick_pid_file(volume, brick)).await;
         self.record_brick(volume, brick, key, State::Stopped);

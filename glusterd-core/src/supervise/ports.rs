@@ -64,7 +64,7 @@ impl PortEntry {
 pub struct Ports {
     entries: Arc<Mutex<Vec<PortEntry>>>,
     events: broadcast::Sender<PortEvent>,
-    /// Bricks that are about to start, and until when they are waited for.
+    /// Bricks that are about to start or to be found, and until when they are waited for.
     expected: Arc<Mutex<BTreeMap<String, Instant>>>,
 }
 
@@ -116,18 +116,23 @@ impl Ports {
         self.entries.lock().iter().find(|entry| entry.has(name)).map(|entry| entry.port)
     }
 
-    /// These bricks are about to start: [`Ports::await_port`] waits for them.
+    /// These bricks are about to start, or to be found running: [`Ports::await_port`] waits for them.
     pub fn expect(&self, names: &[String]) {
         let (mut expected, now) = (self.expected.lock(), Instant::now());
         expected.retain(|_, until| *until > now);
         expected.extend(names.iter().map(|name| (name.clone(), now + EXPECTED_MAX)));
     }
 
+    /// An expected brick has failed to start, or is not to run: nobody waits for it any more.
+    pub fn expect_no_more(&self, name: &str) {
+        self.expected.lock().remove(name);
+    }
+
     /// As [`Ports::port_of`], after an expected brick has had its time to start. A client that is told that there is no
     /// port asks again after three seconds only.
     pub async fn await_port(&self, name: &str) -> Option<u16> {
-        let until = self.expected.lock().get(name).copied();
         loop {
+            let until = self.expected.lock().get(name).copied();
             let port = self.port_of(name);
             if port.is_some() || until.is_none_or(|until| until <= Instant::now()) {
                 return port;

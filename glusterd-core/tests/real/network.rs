@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::field::{Backend, CLIENT, Field, Plan, SETTLE, address};
-use super::sandbox::{Done, Sandbox};
+use super::sandbox::{Done, Sandbox, assert_within};
 use super::writer::Writer;
 
 /// Calls by hand: in Python, which stock's packages need anyway.
@@ -82,9 +82,14 @@ fn a_removal_ends_when_its_process_does() {
     let leaving = "volume remove-brick v node2:/srv/b/v";
     // Somebody who gets no volfile is no client, and none that is too old.
     hold(&field.client, OLD_CLIENT);
+    // The process cannot get through before it is frozen, since its brick is frozen first.
+    let brick = "$(cat /run/gluster/vols/v/node*.pid)";
+    let pause = format!("mkdir /run/once 2> /dev/null && kill -STOP {brick}");
+    field.node(2).intercept("/usr/sbin/glusterfsd", "rebalance/v", &pause);
     field.must(1, &format!("{leaving} start"));
     let moving = "$(pgrep -f 'process-name [r]ebalance')";
-    assert_eq!(field.node(2).sh(&format!("kill -STOP {moving}")).exit, 0, "too few files");
+    let frozen = field.node(2).sh(&format!("kill -STOP {moving} && kill -CONT {brick}"));
+    assert_eq!(frozen.exit, 0, "{frozen:?}");
 
     must(&field.client, REPORT);
     as_nobody(field.node(2), REPORT);
@@ -180,11 +185,11 @@ fn restart_and_change_the_graph(field: &Field) {
         node.read("/var/log/glusterfs/mnt-m.log").contains("connecting to next volfile server")
     });
     field.start(3);
-    field.must(1, "volume set v performance.write-behind off");
+    field.must(1, "volume set v performance.stat-prefetch off");
     field.until("the mount has the change", SETTLE, |_| {
         let volfile = node.sh("ls /mnt/m/ > /dev/null && cat /mnt/m/.meta/graphs/active/volfile");
         assert!(node.sh("grep -q node3:/v /proc/mounts").exit == 0, "{}", field.logs());
-        volfile.exit == 0 && !volfile.out.contains("performance/write-behind")
+        volfile.exit == 0 && !volfile.out.contains("performance/md-cache")
     });
 }
 
@@ -212,10 +217,9 @@ fn a_mount_of_a_node_keeps_its_login_at_another_daemon() {
     // Nor does one whose mount is allowed a directory.
     assert_eq!(node.sh("mkdir /mnt/m/sub").exit, 0);
     field.must(1, &format!("volume set v auth.allow '/sub({})'", address(2)));
-    let mounted = field
-        .node(2)
-        .sh("mount -t glusterfs node1:/v/sub /mnt/m && ls /mnt/m && grep /mnt/m /proc/mounts");
-    assert_eq!(mounted.exit, 0, "{mounted:?}");
+    // The brick loads its volfile after the command.
+    let mount = "mount -t glusterfs node1:/v/sub /mnt/m && ls /mnt/m && grep /mnt/m /proc/mounts || { umount -l /mnt/m; false; }";
+    field.until("the folder is mounted", SETTLE, |field| field.node(2).sh(mount).exit == 0);
     must(field.node(2), without_login);
     field.must(1, "volume set v auth.allow '/sub(node2)'");
     must(field.node(2), without_login);
@@ -256,11 +260,11 @@ fn a_mount_that_reaches_the_network_for_storage_alone_goes_on_to_another_daemon(
     let writer = Writer::begin(client);
     field.node(1).end("TERM");
     field.until("node1 is missed", SETTLE, |field| field.connected(2) == 1);
-    let set = "volume set v performance.write-behind off";
+    let set = "volume set v performance.stat-prefetch off";
     field.until(set, SETTLE, |field| field.gluster(2, set).exit == 0);
     field.until("the mount has the change", SETTLE, |_| {
         let volfile = client.sh("ls /mnt/m/ > /dev/null && cat /mnt/m/.meta/graphs/active/volfile");
-        volfile.exit == 0 && !volfile.out.contains("performance/write-behind")
+        volfile.exit == 0 && !volfile.out.contains("performance/md-cache")
     });
     writer.end(client);
 }
@@ -402,8 +406,8 @@ fn goes_on(field: &Field, when: &str) {
     let done = field.node(2).sh_within(Duration::from_secs(30), mount);
     assert_eq!((done.exit, done.out.as_str()), (0, "x\n"), "{when}: {done:?}\n{}", field.logs());
     assert!(field.must(1, "volume get v all").len() > 10_000);
-    assert!(begun.elapsed() < Duration::from_secs(25), "{when}: {:?}", begun.elapsed());
-    field.node(1).sh("kill -9 $(pgrep -x glusterfsd)");
+    assert_within(Duration::from_secs(25), begun.elapsed(), || when.to_owned());
+    field.node(1).sh("all=$(pgrep -d, -x glusterfsd); pkill -9 -x glusterfsd; while ps -p $all; do sleep 0.1; done");
     field.until(when, SETTLE, |field| {
         field.gluster(1, "volume start v force").exit == 0
             && field.node(1).sh("pgrep -x glusterfsd").exit == 0
@@ -524,7 +528,7 @@ fn a_strangers_questions_keep_nobody_else_waiting() {
     let begun = Instant::now();
     let listed = field.node(2).sh("gluster --mode=script --remote-host=node1 volume list");
     assert_eq!(listed.out, "v\n", "{listed:?}");
-    assert!(begun.elapsed() < Duration::from_secs(8), "{:?}", begun.elapsed());
+    assert_within(Duration::from_secs(8), begun.elapsed(), String::new);
     server.kill().ok();
     server.wait().ok();
 }
@@ -643,4 +647,27 @@ fn a_test_of_speed_follows_no_link_that_a_client_has_made() {
         assert!(!sandbox.must(&format!("volume top v {form}")).contains("Throughput"));
     }
     assert_eq!(sandbox.sh("ls /srv/b/v/.glusterfs | grep speed").out, "");
+}
+
+/// A mount that is told of no port asks again after three seconds, and lacks the brick's files until then.
+#[test]
+fn the_first_answer_of_a_restarted_daemon_has_the_port_of_a_running_brick() {
+    let field = Field::pool(Plan::of(Backend::Local, 1), 1);
+    field.must(1, "volume create v node1:/srv/b/v force");
+    field.must(1, "volume start v");
+    let port = must(&field.client, "print(port_of('node1', '/srv/b/v'))");
+    let ask_at_once = "
+open('/run/asking', 'w').close()
+while True:
+    try:
+        print(port_of('node1', '/srv/b/v'))
+        break
+    except ConnectionRefusedError:
+        time.sleep(0.005)";
+    field.kill(1);
+    std::thread::scope(|scope| {
+        scope.spawn(|| assert_eq!(must(&field.client, ask_at_once), port));
+        field.client.until("the client asks", SETTLE, |client| client.path("/run/asking").exists());
+        field.start(1);
+    });
 }
