@@ -50,9 +50,9 @@ pub async fn refuse_missing_mounts(
     way_around: &str,
 ) -> Result<(), Refusal> {
     let (away, mut nodes) = (names_of_away(cx).next(), holders(cx.view, after));
-    let (name, begun) = (&after.name, Instant::now());
+    let (name, begun, mut found) = (&after.name, Instant::now(), BTreeMap::new());
     loop {
-        let found = mounts_at_bricks(cx, after, &mut nodes).await;
+        keep_latest(&mut found, mounts_at_bricks(cx, after, &mut nodes).await);
         let Some(MissedSet { first_brick, machines }) = missed_set(after, &found) else {
             return Ok(());
         };
@@ -247,9 +247,10 @@ async fn lasting(
     find: FindUnserved,
 ) -> Option<String> {
     await_returning_mounts(cx, volume).await;
-    let (mut nodes, begun) = (holders(cx.view, volume), Instant::now());
+    let (mut nodes, begun, mut mounts) =
+        (holders(cx.view, volume), Instant::now(), BTreeMap::new());
     loop {
-        let mounts = mounts_at_bricks(cx, volume, &mut nodes).await;
+        keep_latest(&mut mounts, mounts_at_bricks(cx, volume, &mut nodes).await);
         if mounts.values().flat_map(BTreeMap::values).all(BTreeSet::is_empty) {
             return None;
         }
@@ -295,6 +296,15 @@ async fn mounts_at_bricks(
         found.into_iter().filter_map(|(node, it)| Some((node, it.ok()?))).collect();
     nodes.retain(|node| found.contains_key(node));
     found
+}
+
+/// The last answer of a brick stands while it is silent: a busy brick has not lost its mounts. A silent node is not asked again, so
+/// its answers go.
+fn keep_latest(known: &mut BTreeMap<NodeId, MountsByBrick>, now: BTreeMap<NodeId, MountsByBrick>) {
+    known.retain(|node, _| now.contains_key(node));
+    for (node, bricks) in now {
+        known.entry(node).or_default().extend(bricks);
+    }
 }
 
 /// Addresses at the busiest brick that no daemon has seen, if that brick has more machines than are `served`. The numbers decide,

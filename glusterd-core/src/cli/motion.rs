@@ -10,8 +10,8 @@ use super::set::question;
 use crate::health::DisconnectedMount;
 use crate::model::{Brick, DefragStatus, NodeId, Refusal, Task, TaskKind, Volume};
 use crate::ops::{
-    BlameEmpty, ExpectBricks, FindRebalance, FindRebalancing, GetBrickRoot, GetOptionFacts,
-    MarkBricks, MarkEmpty, NOT_BLAMED, NodeError, PlanContext,
+    BRICKS_SILENT, BlameEmpty, ExpectBricks, FindRebalance, FindRebalancing, GetBrickRoot,
+    GetOptionFacts, MarkBricks, MarkEmpty, NOT_BLAMED, NodeError, PlanContext,
 };
 use crate::options::{Needs, NodeFacts};
 use crate::volgen::{Spec, Wire, graph};
@@ -238,7 +238,7 @@ async fn refuse_stopping_task(cx: &PlanContext<'_>, volume: &Volume) -> Result<(
 }
 
 /// A process whose daemon is away is not told to stop. It is connected to all bricks, so the other nodes can tell it from a machine that is
-/// off. Waits up to 10 seconds. `must_know`: the silence of all bricks does not pass.
+/// off. Waits up to 10 seconds, also for a first answer of bricks that run. `must_know`: the silence of all bricks does not pass.
 async fn refuse_task_without_daemon(
     cx: &PlanContext<'_>,
     volume: &Volume,
@@ -251,9 +251,19 @@ async fn refuse_task_without_daemon(
         return Ok(());
     }
     let (request, begun) = (FindRebalancing { volume: volume.name.to_string() }, Instant::now());
+    // The last answers stand while all bricks are silent.
+    let mut found = Vec::new();
     loop {
-        let found = cx.ask_all(holders(cx.view, volume), request.clone()).await;
-        let found = Vec::from_iter(found.into_iter().filter_map(|(_, it)| it.ok()));
+        let now = cx.ask_all(holders(cx.view, volume), request.clone()).await;
+        let may_answer = now
+            .iter()
+            .any(|(_, it)| it.as_ref().is_err_and(|it| it.text().contains(BRICKS_SILENT)));
+        let now = Vec::from_iter(now.into_iter().filter_map(|(_, it)| it.ok()));
+        if !now.is_empty() {
+            found = now;
+        }
+        let (is_unknown, is_late) =
+            (found.is_empty() && volume.task.is_some(), begun.elapsed() >= TASK_END_TIME);
         let text = match found.iter().flatten().next() {
             // The first two sentences are stock's.
             Some(address) => format!(
@@ -261,13 +271,17 @@ async fn refuse_task_without_daemon(
                  cannot be stopped while glusterd on {away} is away. Bring that back, or end the process. Bricks forget a machine that \
                  is off within a minute."
             ),
-            None if must_know && found.is_empty() && volume.task.is_some() => format!(
+            None if is_unknown && (must_know || may_answer && !is_late) => format!(
                 "No brick says whether a rebalance process still runs on {away}, whose glusterd is away. It could move files to the \
                  bricks that leave. Bring that glusterd back, or repeat the command when a brick answers on a node with this build."
             ),
+            None if is_unknown && may_answer => {
+                tracing::warn!(volume = %volume.name, away, "no brick says whether a rebalance process runs there");
+                return Ok(());
+            }
             None => return Ok(()),
         };
-        if begun.elapsed() >= TASK_END_TIME {
+        if is_late {
             return Err(Refusal::staged(text));
         }
         tokio::time::sleep(PAUSE).await;

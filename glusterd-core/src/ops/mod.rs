@@ -88,7 +88,7 @@ pub use marks::Marks;
 pub use new_bricks::JoiningBricks;
 pub use node::LocalNode;
 pub use node_empty_copies::NOT_BLAMED;
-pub use node_mounts::OTHER_NETWORK;
+pub use node_mounts::{BRICKS_SILENT, OTHER_NETWORK};
 pub use node_peers::STILL_NEEDED;
 pub use other_stores::hold_beside_other_stores;
 pub use outdated::watch_for_newer_volumes;

@@ -19,6 +19,10 @@ const ASKED_MAX: usize = 4;
 /// A brick has two seconds of it.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// A node's answer about a volume whose bricks run there, and may only be busy.
+pub const BRICKS_SILENT: &str = "No brick of the volume answers";
+const NO_BRICK_RUNS: &str = "No brick of the volume runs";
+
 impl LocalNode {
     /// Whether a brick of the volume has a mount from one of these addresses. `None`: no brick answers.
     pub async fn has_mount_from(&self, volume: &Volume, addresses: &[IpAddr]) -> Option<bool> {
@@ -58,7 +62,7 @@ impl LocalNode {
 
     pub(super) fn running_time(&self, volume: &str) -> Result<Duration, Refusal> {
         let since = self.supervisor.running_since(volume);
-        since.map(|it| it.elapsed()).ok_or_else(|| Refusal::staged("No brick of the volume runs"))
+        since.map(|it| it.elapsed()).ok_or_else(|| Refusal::staged(NO_BRICK_RUNS))
     }
 
     /// Addresses of the machines whose rebalance processes are connected to a brick of the volume here.
@@ -70,7 +74,8 @@ impl LocalNode {
             .map(|(_, brick)| rebalancing_machines(&self.supervisor, volume, brick));
         let answers = Vec::from_iter(join_all(asked).await.into_iter().flatten());
         if answers.is_empty() {
-            return Err(Refusal::staged("No brick of the volume answers"));
+            let runs = self.supervisor.running_since(volume.name.as_str()).is_some();
+            return Err(Refusal::staged(if runs { BRICKS_SILENT } else { NO_BRICK_RUNS }));
         }
         Ok(answers.into_iter().flatten().collect())
     }

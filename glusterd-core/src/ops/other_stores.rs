@@ -20,6 +20,8 @@ const LOOK: Duration = Duration::from_secs(5);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// For a read of the sessions, which is part of an answer.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
+/// A member that was found in another service counts as there for so long: it, or either service, may only be slow.
+const SILENCE_MAX: Duration = Duration::from_secs(20);
 /// Members that are asked at a time.
 const LOOKS_MAX: usize = 32;
 
@@ -93,10 +95,16 @@ impl LocalNode {
 /// Runs until the store is closed.
 pub async fn hold_beside_other_stores(local: Arc<LocalNode>) {
     let (store, mut before, mut held) = (&local.store, OtherStores::new(), OtherStores::new());
+    let mut last_found = Instant::now();
     while store.health_of_service() != Health::Closed {
         tokio::time::sleep(LOOK).await;
         let view = store.followed().borrow().view.clone();
-        let found = local.members_elsewhere(&view, &held).await;
+        let mut found = local.members_elsewhere(&view, &held).await;
+        if found.keys().any(|node| before.contains_key(node)) {
+            last_found = Instant::now();
+        } else if local.own_store.is_none() && last_found.elapsed() < SILENCE_MAX {
+            found.extend(held.iter().filter(|(node, _)| !view.alive.contains(node)));
+        }
         held.clone_from(&found);
         held.retain(|node, _| before.contains_key(node));
         let names = view.others().filter(|peer| held.contains_key(&peer.id));

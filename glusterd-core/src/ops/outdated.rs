@@ -2,7 +2,7 @@
 
 use super::node::LocalNode;
 use super::request::FindNewerVolumes;
-use crate::model::{NodeId, Peer, Refusal, Volume};
+use crate::model::{NodeId, Peer, Refusal, Volume, daemon_port};
 use crate::store::{Readiness, View};
 use crate::supervise::{MemberVolumes, VolumeBricks};
 use coord_api::Health;
@@ -10,12 +10,17 @@ use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use uuid::Uuid;
 
 const LOOK: Duration = Duration::from_secs(5);
 /// After a boot, bricks and mounts wait this long for machines that do not answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
+/// They wait this long for a daemon that takes connections: it may be busy, or starting too. Bricks have to start within the
+/// eight seconds for which clients wait for their ports.
+const SLOW_ANSWER_TIMEOUT: Duration = Duration::from_secs(6);
+/// The last part of [`ANSWER_TIMEOUT`], in which the machine of a silent member may take a connection.
+const CONTACT_TIMEOUT: Duration = Duration::from_millis(750);
 /// Members that are asked in one look: while the coordination service is away, all nodes ask.
 const ASKED_MAX: usize = 8;
 /// Whoever has a member's address can answer. Within this time a node comes over to a forced store, or is held for another one.
@@ -89,7 +94,8 @@ impl LocalNode {
         // What differs within one coordination service is found by the takeover, which asks an administrator where it has to.
         let unless_in = self.store.away_for().is_none().then(|| self.cluster());
         let request = FindNewerVolumes { versions, unless_in }.into();
-        let until = Instant::now() + ANSWER_TIMEOUT;
+        // Bricks start after the first round, and what runs is not ended for a later answer.
+        let until = Instant::now() + if round == 0 { SLOW_ANSWER_TIMEOUT } else { ANSWER_TIMEOUT };
         let ask = async |peer: &Peer| {
             let volumes = match follows && !self.may_have_left(peer.id).await {
                 true => Vec::new(),
@@ -99,9 +105,24 @@ impl LocalNode {
         };
         let first = round.wrapping_mul(ASKED_MAX).checked_rem(peers.len()).unwrap_or(0);
         peers.rotate_left(first);
-        let asked =
-            peers.into_iter().take(ASKED_MAX).map(|peer| timeout(ANSWER_TIMEOUT, ask(peer)));
-        join_all(asked).await.into_iter().flatten().flatten().collect()
+        let asked = peers.into_iter().take(ASKED_MAX).map(async |peer| {
+            tokio::select! {
+                biased;
+                answer = timeout_at(until, ask(peer)) => answer.ok()?,
+                false = self.takes_connections(peer) => None,
+            }
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// Says so within [`ANSWER_TIMEOUT`]. It begins with a pause, so that members that answer at once get no second connection.
+    async fn takes_connections(&self, peer: &Peer) -> bool {
+        sleep(ANSWER_TIMEOUT - CONTACT_TIMEOUT).await;
+        let contacts = peer.hostnames.iter().map(async |name| {
+            let contact = timeout(CONTACT_TIMEOUT, self.host.contact(name, daemon_port())).await;
+            contact.is_ok_and(|it| it.address().is_some())
+        });
+        join_all(contacts).await.contains(&true)
     }
 }
 

@@ -18,6 +18,8 @@ use tokio::time::{Instant, sleep, timeout};
 /// Of the bricks that stay, and the time that each has.
 const DISKS_TRIED_MAX: usize = 4;
 const DISK_LOOK_TIMEOUT: Duration = Duration::from_secs(3);
+/// The time of the last one: its disk may only be busy, and no other brick is left to load its volfile.
+const LAST_DISK_TIMEOUT: Duration = Duration::from_secs(8);
 /// For a process to ask for its volfiles, of which it may have hundreds.
 const FETCH_BOUND: Duration = Duration::from_secs(5);
 const LOOK: Duration = Duration::from_millis(20);
@@ -133,13 +135,21 @@ impl Supervisor {
         &self,
         bricks: &[(&'v Volume, &'v Brick)],
     ) -> Option<(&'v Volume, &'v Brick)> {
-        for (volume, brick) in bricks.iter().take(DISKS_TRIED_MAX) {
+        let tried = &bricks[..bricks.len().min(DISKS_TRIED_MAX)];
+        for (at, (volume, brick)) in tried.iter().enumerate() {
             let (host, path) = (self.host.clone(), brick.path.clone());
             let look = async move { drop(host.brick_usage(&path, 1).await) };
             let disk = format!("usage of {}", disk_of(volume, brick));
-            if self.disk_reads.within(disk, DISK_LOOK_TIMEOUT, look).await.is_some() {
+            let bound = if at + 1 == tried.len() { LAST_DISK_TIMEOUT } else { DISK_LOOK_TIMEOUT };
+            if self.disk_reads.within(disk, bound, look).await.is_some() {
                 return Some((volume, brick));
             }
+        }
+        if let Some((_, first)) = tried.first() {
+            tracing::warn!(
+                path = first.path,
+                "the disks of the bricks that stay in a process do not answer, and it can crash at a later change: restart its bricks"
+            );
         }
         None
     }

@@ -115,6 +115,8 @@ fn the_last_running_copy_is_not_replaced() {
     field.until("the other copy is healed", MOVED, |field| {
         let _not_up_yet = field.gluster(1, "volume heal v");
         field.node(3).sh("cat /srv/b/v/file").out == "text\nmore\n"
+            && field.gluster(1, "volume heal v info").out.matches("Number of entries: 0\n").count()
+                == 2
     });
     field.must(1, replace);
 }
@@ -275,7 +277,8 @@ fn a_copy_that_the_others_cannot_stand_in_for_stays() {
     field.must(1, remove);
 }
 
-/// Twenty folders with a file each are on node2 alone. Its brick answers the first rebalance processes, as many as `times`, five seconds late.
+/// Twenty folders with a file each are on node2 alone. Its brick answers the first rebalance processes, as many as `times`, four seconds
+/// after the new brick.
 fn with_late_old_brick(times: usize, options: &str) -> Field {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);
     field.must(1, "volume create v node2:/srv/b/v force");
@@ -287,7 +290,9 @@ fn with_late_old_brick(times: usize, options: &str) -> Field {
     field.must(1, "volume add-brick v node1:/srv/b/v force");
     let pause = format!(
         "echo >> /run/launches; if [ $(wc -l < /run/launches) -le {times} ]; then brick=$(cat /run/gluster/vols/v/node*.pid); \
-         kill -STOP $brick; (sleep 5; kill -CONT $brick) > /dev/null 2>&1 & fi"
+         reached() {{ grep -s 'v-client-1: Connected' /var/log/glusterfs/v-rebalance.log | wc -l; }}; before=$(reached); \
+         kill -STOP $brick; (for n in $(seq 50); do [ $(reached) -gt $before ] && break; sleep 0.2; done; \
+         sleep 4; kill -CONT $brick) > /dev/null 2>&1 & fi"
     );
     field.node(2).intercept("/usr/sbin/glusterfsd", "rebalance/v", &pause);
     field
@@ -310,6 +315,26 @@ fn all_folders_are_moved_though_the_old_brick_answers_after_the_new_one() {
         .sh("grep -E 'Started|Connected|commit hash| E ' /var/log/glusterfs/v-rebalance.log");
     assert_eq!(field.node(1).sh("cat /srv/b/v/d*/e/f | wc -l").out, "20\n", "{}", log.out);
     field.must(1, "volume remove-brick v node2:/srv/b/v commit");
+}
+
+/// A process that starts does not find the bricks of a node whose daemon is away.
+#[test]
+fn a_removal_that_is_repeated_outlasts_the_restart_of_another_daemon() {
+    let field = with_late_old_brick(1, "");
+    field.must(1, "volume remove-brick v node2:/srv/b/v start");
+    let second = field.node(2);
+    second.until("the first process has reached the new brick", SETTLE, |it| {
+        it.sh("grep -q 'v-client-1: Connected' /var/log/glusterfs/v-rebalance.log").exit == 0
+    });
+    field.node(1).end("TERM");
+    field.until("another process has ended", SETTLE, |field| {
+        let status = field.gluster(2, "volume remove-brick v node2:/srv/b/v status").out;
+        assert!(!status.contains("failed"), "{status}");
+        status.contains("completed") || second.sh("test $(wc -l < /run/launches) -ge 3").exit == 0
+    });
+    field.start(1);
+    await_removal(&field);
+    assert_eq!(field.node(1).sh("cat /srv/b/v/d*/e/f | wc -l").out, "20\n");
 }
 
 #[test]
@@ -958,7 +983,12 @@ fn a_daemon_that_is_killed_while_it_marks_a_brick_leaves_its_store_free() {
 /// That process could move a file to the leaving brick after its files were listed.
 #[test]
 fn no_removal_begins_beside_a_rebalance_process_whose_daemon_is_away() {
-    let field = with_mounted("volume create v node{1,2,3}:/srv/b/v force");
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node{1,2,3}:/srv/b/v force");
+    // Each folder takes 0.2 seconds to open, so that the process still runs when it is to be frozen.
+    field.must(1, "volume set v delay-gen posix delay-gen.enable opendir delay-gen.delay-percentage 100 delay-gen.delay-duration 200000");
+    field.must(1, "volume start v");
+    field.mount("v");
     must(&field.client, "mkdir /mnt/m/d{1..200}");
     let freeze = "timeout 60 sh -c 'until grep -qs \"fixing the layout\" /var/log/glusterfs/v-rebalance.log; do sleep 0.02; done' && \
         kill -STOP $(cat /var/lib/glusterd/vols/v/rebalance/*.pid)";
@@ -980,7 +1010,14 @@ fn no_removal_begins_beside_a_rebalance_process_whose_daemon_is_away() {
     };
     signal("STOP");
     refused(&field, remove, "No brick says whether a rebalance process still runs on node3");
-    signal("CONT");
+    // Other commands do not take bricks that are only slow for a sign that no process runs.
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            refused(&field, "volume stop v", "cannot be stopped while glusterd on node3 is away")
+        });
+        std::thread::sleep(Duration::from_secs(5));
+        signal("CONT");
+    });
     must(field.node(3), "kill -KILL $(cat /var/lib/glusterd/vols/v/rebalance/*.pid)");
     field.must(1, remove);
 }
@@ -1159,7 +1196,15 @@ fn check_unmoved_files(layout: &str) {
     let remove = "volume remove-brick v node{1,2,3}:/srv/b/leaves";
     let moved = || {
         field.until("all nodes are through", MOVED, |field| {
-            field.gluster(1, &format!("{remove} status")).out.matches("completed").count() == 3
+            let status = field.gluster(1, &format!("{remove} status")).out;
+            // For whoever reads of a failure.
+            if status.contains("failed") {
+                let errors = "grep ' [EW] ' /var/log/glusterfs/v-rebalance.log | tail -n 8";
+                field
+                    .all()
+                    .for_each(|node| println!("node{node}: {}", field.node(node).sh(errors).out));
+            }
+            status.matches("completed").count() == 3
         });
     };
     let node = field.node(2);
@@ -1170,9 +1215,14 @@ fn check_unmoved_files(layout: &str) {
     );
     std::thread::scope(|scope| {
         scope.spawn(|| field.must(1, &format!("{remove} start")));
+        // A process that they repeat without this daemon would not find its bricks, and would move their share too.
         for other in [1, 3] {
-            field.node(other).until("it has shared the files out", SETTLE, |it| {
-                it.sh("grep -q 'Thread.0. creation' /var/log/glusterfs/v-rebalance.log").exit == 0
+            field.node(other).until("it is through", SETTLE, |it| {
+                it.sh(
+                    "grep -q 'rebalance process reports.*Complete' /var/log/glusterfs/glusterd.log",
+                )
+                .exit
+                    == 0
             });
         }
         node.end("KILL");
@@ -1183,11 +1233,15 @@ fn check_unmoved_files(layout: &str) {
     );
     field.start(2);
     moved();
+    let left = field.node(1).sh("find /srv/b/leaves/* -type f ! -perm 1000").out;
+    assert_ne!(left, "", "all files have moved");
     refused(&field, &format!("{remove} commit"), "Files have not been moved off the brick");
 
     must(node, "mv /srv/b/away /srv/b/leaves");
     field.must(1, "volume start v force");
     field.must(1, &format!("{remove} stop"));
+    // A rebalance process can fail at a folder whose fragments are being healed.
+    super::thin_arbiter::heal(&field, 6);
     field.until("it starts again", SETTLE, |field| {
         field.gluster(1, &format!("{remove} start")).exit == 0
     });

@@ -8,11 +8,18 @@ use super::sandbox::{Kind, Sandbox};
 use super::writer::Writer;
 
 fn leader(field: &Field) -> usize {
-    let status = field.node(2).sh("glusterd coordinator status").out;
-    let leads = |node: &usize| {
-        status.lines().any(|line| line.contains(&format!("node{node} ")) && line.contains("leader"))
-    };
-    field.all().find(leads).unwrap_or_else(|| panic!("{status}"))
+    let mut found = None;
+    field.until("a leader", SETTLE, |field| {
+        let status = field.node(2).sh("glusterd coordinator status").out;
+        let leads = |node: &usize| {
+            status
+                .lines()
+                .any(|line| line.contains(&format!("node{node} ")) && line.contains("leader"))
+        };
+        found = field.all().find(leads);
+        found.is_some()
+    });
+    found.unwrap()
 }
 
 /// First the node that has founded the store, whose daemon uses its own master directly; then another one.
@@ -186,7 +193,11 @@ fn no_file_moves_to_a_brick_that_a_mount_has_not_heard_of() {
         field.node(node).sh("kill $(cat /run/holds)");
     }
     field.close_port_of(3, 24007);
-    is_refused("volume add-brick v node2:/srv/b/v", "'force' goes on");
+    std::thread::scope(|scope| {
+        scope.spawn(|| is_refused("volume add-brick v node2:/srv/b/v", "'force' goes on"));
+        // A brick that is silent for a while has not lost its mounts.
+        field.node(1).sh("sleep 8; pkill -STOP -x glusterfsd; sleep 4; pkill -CONT -x glusterfsd");
+    });
     field.must(1, "volume add-brick v node2:/srv/b/v force");
     let lines = ["volume rebalance v start", "volume remove-brick v node1:/srv/b/v start"];
     for line in lines {

@@ -362,7 +362,10 @@ fn a_master_that_returns_to_a_pool_begun_anew_serves_no_replaced_brick() {
     field.must(2, "peer probe node3");
     field.must(2, "volume replace-brick v node1:/srv/b/v node3:/srv/b/v commit force");
     field.must(2, "volume add-brick w node3:/srv/b/w force");
+    // The only member that node1 knows is slow to answer.
+    field.node(2).sh("kill -STOP $(cat /run/glusterd.pid)");
     field.start(1);
+    field.node(2).sh("sleep 2; kill -CONT $(cat /run/glusterd.pid)");
     field.mount("v");
     let copy = |node: usize| field.node(node).sh("cat /srv/b/v/probe").out;
     assert_eq!(copy(1), "");
@@ -379,8 +382,9 @@ fn a_master_that_returns_to_a_pool_begun_anew_serves_no_replaced_brick() {
         field.node(2).sh("glusterd coordinator keep").err.contains("detached")
     });
     assert_ne!(field.client.sh("mount -t glusterfs node1:/w /mnt/m").exit, 0);
-    let log = field.node(1).read("/var/log/glusterfs/glusterd.log");
-    assert!(log.contains("node2 has a later version of w"), "{log}");
+    field.node(1).until("the log has the reason", SETTLE, |node| {
+        node.read("/var/log/glusterfs/glusterd.log").contains("node2 has a later version of w")
+    });
 }
 
 /// Forcing raises the version of a volume that lacks the new bricks.

@@ -146,6 +146,10 @@ fn two_copies_of_etcd_take_no_changes() {
             refused.contains("two coordination services") && refused.contains(other)
         });
     }
+    // The other service is too slow for one look, which ends no hold.
+    center.sh("kill -STOP $(cat /run/former.pid); sleep 8; kill -CONT $(cat /run/former.pid)");
+    let log = field.node(1).read("/var/log/glusterfs/glusterd.log");
+    assert!(!log.contains("no member has another store"), "{log}");
 
     assert_eq!(center.sh("kill -9 $(cat /run/former.pid)").exit, 0);
     field.node(3).end("TERM");

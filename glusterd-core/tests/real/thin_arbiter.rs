@@ -49,7 +49,7 @@ fn all_say(field: &Field, text: &str) {
     assert_eq!(read.out, format!("{text}\n").repeat(20), "{read:?}");
 }
 
-fn heal(field: &Field, bricks: usize) {
+pub fn heal(field: &Field, bricks: usize) {
     field.until("all is healed", SETTLE, |field| {
         let _not_up_yet = field.gluster(1, "volume heal v");
         field.gluster(1, "volume heal v info").out.matches("Number of entries: 0\n").count()
@@ -128,6 +128,8 @@ fn a_snapshot_is_taken_when_the_copies_are_healed() {
     field.must(1, "volume start v force");
     refused(&field, "snapshot create s v", "the copy on node2 lacks changes");
     field.must(1, "volume set v cluster.self-heal-daemon on");
+    let is_up = r"grep -q '^child_up\[1\] = 1' /mnt/m/.meta/graphs/active/v-replicate-0/private";
+    field.until("the mount has both copies", SETTLE, |field| field.client.sh(is_up).exit == 0);
     heal(&field, 2);
     let writer = Writer::begin(&field.client);
     field.must(1, "snapshot create s v");
@@ -152,7 +154,7 @@ fn an_empty_copy_does_not_serve_alone() {
     field.must(1, "volume set v cluster.self-heal-daemon on");
     heal(&field, 2);
     field.until("the thin arbiter has forgotten it", SETTLE, |field| {
-        field.must(1, "volume heal v");
+        let _not_up_yet = field.gluster(1, "volume heal v");
         let marks = field.node(4).sh("getfattr -d -m afr -e hex /srv/b/ta/trusted.afr.*").out;
         marks.lines().filter_map(|it| it.split_once("=0x")).all(|(_, it)| it == "0".repeat(24))
     });
