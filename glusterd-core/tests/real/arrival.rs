@@ -205,10 +205,11 @@ fn a_removal_that_is_through_on_one_node_goes_on_on_the_other() {
     let first = field.node(1).sh("cd /srv/b/v && echo *").out;
     field.client.sh(&format!("cd /mnt/m && rm {first}"));
     let files = listed();
-    let mut hold = field.node(2).spawn(
-        "cd /srv/b/v; set -- *; all=$#; until [ $# -lt $all ]; do sleep 0.01; set -- *; done; \
-         pkill -STOP -x glusterfs",
-    );
+    let all = field.node(2).sh("ls /srv/b/v | wc -l").out;
+    let mut hold = field.node(2).spawn(&format!(
+        "renice -n -20 $$; cd /srv/b/v; until set -- *; [ $# -lt {} ]; do sleep 0.01; done; pkill -STOP -x glusterfs",
+        all.trim()
+    ));
     let removal = "volume remove-brick v node{1,2}:/srv/b/v";
     field.must(1, &format!("{removal} start"));
     field.until("the first node is through", SETTLE, |field| {
@@ -274,7 +275,13 @@ fn the_daemons_of_a_volume_run_on() {
     let field = stock();
     field.must(1, "volume set a features.uss on");
     field.must(1, "volume set a config.gfproxyd on");
-    field.until("all run", SETTLE, |field| bricks(field).iter().all(|it| it.lines().count() == 3));
+    // A process that has yet to go into the background leads no session, and will have another pid.
+    field.until("all run", SETTLE, |field| {
+        NODES.into_iter().all(|node| {
+            let states = field.node(node).sh("ps -C glusterfsd -o stat=").out;
+            states.lines().count() == 3 && states.lines().all(|it| it.contains('s'))
+        })
+    });
     let ran = bricks(&field);
     NODES.iter().for_each(|node| field.node(*node).end("TERM"));
     field.each(&NODES, |node| field.start(node));

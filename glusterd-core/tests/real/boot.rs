@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::sandbox::{Done, Kind, Sandbox};
+use super::sandbox::{Done, Kind, Sandbox, assert_within};
 
 /// Command lines that end at once: same exit status, same first line on either stream.
 const ENDING: &[&str] = &[
@@ -95,7 +95,7 @@ fn the_parent_leaves_when_the_cli_can_connect() {
     assert_eq!(done.exit, 0, "{done:?}\n{}", sandbox.log_tail());
     assert!(done.out.ends_with("\nglusterd\n"), "{done:?}");
     // The CLI alone takes about 80 ms; a debug build is several times slower than a release.
-    assert!(took < Duration::from_secs(3), "{took:?}");
+    assert_within(Duration::from_secs(3), took, || "the start".to_owned());
 }
 
 #[test]

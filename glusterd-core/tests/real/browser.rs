@@ -13,7 +13,8 @@ use thirtyfour::prelude::*;
 
 const LOOK: Duration = Duration::from_millis(50);
 const RED_WITHIN: Duration = Duration::from_secs(3);
-const DRIVER: &str = "chromedriver --port=9515 > /run/driver.log 2>&1";
+/// It ends with the sandbox: the time limit of one command does not fit it.
+const DRIVER: &str = "setsid chromedriver --port=9515 > /run/driver.log 2>&1 &";
 
 /// Answers for hours that the daemon has not run yet.
 const HOURS: &str = r#"
@@ -25,7 +26,7 @@ window.fetch = async (path, more) =>
 
 /// A browser that runs in the sandbox, driven from a thread that has gone into its network.
 fn browse(sandbox: &Sandbox, look: impl AsyncFnOnce(&WebDriver) -> WebDriverResult<()> + Send) {
-    let mut driver = sandbox.spawn(DRIVER);
+    sandbox.spawn(DRIVER).wait().unwrap();
     sandbox.until("the driver listens", SETTLE, |sandbox| {
         sandbox.sh("exec 3<> /dev/tcp/127.0.0.1/9515").exit == 0
     });
@@ -48,8 +49,6 @@ fn browse(sandbox: &Sandbox, look: impl AsyncFnOnce(&WebDriver) -> WebDriverResu
     let seen: WebDriverResult<()> =
         std::thread::scope(|threads| threads.spawn(work).join().unwrap());
     let log = sandbox.read("/run/driver.log");
-    driver.kill().unwrap();
-    driver.wait().unwrap();
     seen.unwrap_or_else(|error| panic!("{error}\n{log}"));
 }
 

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use super::dice::Random;
-use super::sandbox::{Kind, Sandbox};
+use super::sandbox::{Kind, Sandbox, assert_within};
 use super::writer::Writer;
 
 /// Kill points of one run.
@@ -182,7 +182,7 @@ fn killed_at_any_moment_every_operation_is_whole() {
     }
 
     let (count, longest) = writer.end(&sandbox);
-    assert!(longest < Duration::from_secs(5), "one round of writing and reading took {longest:?}");
+    assert_within(Duration::from_secs(5), longest, || "a round of the writer".to_owned());
     println!("{count} rounds, the longest {longest:?}; {tally:?}");
     // Strikes that never fall before or never after the commit would prove little.
     for done in [true, false] {

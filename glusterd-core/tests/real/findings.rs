@@ -15,10 +15,11 @@ use serde_json::Value;
 const EXCHANGE: &str =
     "umount -l /srv/b/disk && mount -t tmpfs tmpfs /srv/b/disk && mkdir /srv/b/disk/v";
 
-/// A daemon whose clock is as many seconds off as stand in `/run/off`.
+/// A daemon whose clock is as many seconds off as stand in `/run/off`. With libfaketime's fix for monotonic clocks the timers
+/// of the processes that it starts would never sleep.
 pub const WITH_OWN_CLOCK: &str = "echo +0 > /run/off; \
     LD_PRELOAD=$(ls /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME_TIMESTAMP_FILE=/run/off FAKETIME_NO_CACHE=1 \
-    FAKETIME_DONT_FAKE_MONOTONIC=1 glusterd --pid-file=/run/glusterd.pid";
+    FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME_FORCE_MONOTONIC_FIX=0 glusterd --pid-file=/run/glusterd.pid";
 
 /// The elected node tells the time when it writes what it has found.
 #[test]

@@ -3,6 +3,7 @@
 //! path on each node, and a client writes all the time.
 
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::sandbox::assert_within;
 use super::writer::Writer;
 use std::time::{Duration, Instant};
 
@@ -48,7 +49,7 @@ fn refused(field: &Field, node: usize) -> String {
     let begun = Instant::now();
     let done = field.gluster(node, "volume set a user.refused yes");
     assert_ne!(done.exit, 0, "node{node}: {done:?}\n{}", field.logs());
-    assert!(begun.elapsed() < AT_ONCE, "after {:?}: {done:?}", begun.elapsed());
+    assert_within(AT_ONCE, begun.elapsed(), || format!("{done:?}"));
     done.err + done.out.as_str()
 }
 

@@ -84,7 +84,11 @@ fn the_shared_storage_stays_mounted_across_a_restart_and_a_change() {
     field.must(1, "volume set all cluster.enable-shared-storage enable");
     let (node, place) = (field.node(3), "/run/gluster/shared_storage");
     let is_mounted = || node.sh(&format!("grep -q {place} /proc/mounts")).exit == 0;
-    field.until("it is mounted", SETTLE, |_| is_mounted());
+    // A mount is listed before it has its volfile.
+    let answers = format!("test \"$(stat -c %i {place})\" = 1");
+    field.until("all mounts answer", SETTLE, |field| {
+        field.all().all(|node| field.node(node).sh(&answers).exit == 0)
+    });
     node.end("TERM");
     field.until("the mount has lost its daemon", SETTLE, |_| {
         node.sh("grep -q 'disconnected from remote-host' /var/log/glusterfs/*shared_storage.log")

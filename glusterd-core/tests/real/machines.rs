@@ -249,7 +249,7 @@ fn an_open_service_and_an_open_secret_are_named() {
         );
         assert_eq!(sandbox.sh(&script).exit, 0);
         sandbox.start();
-        sandbox.end("KILL");
+        sandbox.end("TERM");
         sandbox.read("/var/log/glusterfs/glusterd.log")
     };
     let log = set("");

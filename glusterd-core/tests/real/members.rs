@@ -244,10 +244,10 @@ fn the_mounts_of_a_detached_node_go_on_to_another_one() {
     must(&field.client, "mount -t glusterfs -o backup-volfile-servers=node2 node4:/v /mnt/m");
     let writer = Writer::begin(&field.client);
     field.must(1, "peer detach node4");
-    field.must(1, "volume set v performance.write-behind off");
+    field.must(1, "volume set v performance.stat-prefetch off");
     field.until("the mount has the change", SETTLE, |field| {
         let graph = field.client.sh("ls /mnt/m/.meta/graphs/active/").out;
-        graph.contains("v-dht") && !graph.contains("write-behind")
+        graph.contains("v-dht") && !graph.contains("md-cache")
     });
     writer.end(&field.client);
 }

@@ -7,6 +7,12 @@ fn coordination(field: &Field, node: usize) -> String {
     field.node(node).sh("pgrep '^coordination-' | sort -n").out
 }
 
+fn await_brick_and_healer(field: &Field, node: usize) {
+    field.until("brick and healer run", SETTLE, |field| {
+        coordination(field, node).lines().count() == 2
+    });
+}
+
 #[test]
 fn a_pool_lives_on_bricks_of_its_own() {
     let field = Field::pool(Plan::of(Backend::Gluster, 3), 3);
@@ -16,8 +22,8 @@ fn a_pool_lives_on_bricks_of_its_own() {
     field.mount("v");
 
     // The daemon ends and starts again; they run on.
+    await_brick_and_healer(&field, 1);
     let ran = coordination(&field, 1);
-    assert_eq!(ran.lines().count(), 2, "{ran}");
     field.node(1).end("TERM");
     assert_eq!(coordination(&field, 1), ran);
     field.start(1);
@@ -59,7 +65,7 @@ fn a_pool_lives_on_bricks_of_its_own() {
         field.gluster(3, "volume info v").out.contains("user.mark: 2")
             && field.gluster(3, "volume set v user.mark 3").exit == 0
     });
-    assert_eq!(coordination(&field, 3).lines().count(), 2);
+    await_brick_and_healer(&field, 3);
     assert!(field.must(1, "volume info v").contains("user.mark: 3"));
 }
 

@@ -4,7 +4,7 @@
 use super::documents::repository;
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::must;
-use super::sandbox::{Done, Kind, Sandbox};
+use super::sandbox::{Done, Kind, Sandbox, assert_within};
 use super::service::own_settings;
 use serde_json::Value;
 use std::time::Duration;
@@ -316,7 +316,7 @@ fn idle_connections_keep_no_operator_out() {
         .until("connections are held", SETTLE, |sandbox| sandbox.sh("[ -s /run/held ]").exit == 0);
     let begun = std::time::Instant::now();
     assert_eq!(ask(&sandbox, TOKEN, &["GET", "/api/v1/volumes"]).0, 200);
-    assert!(begun.elapsed() < std::time::Duration::from_secs(10), "{:?}", begun.elapsed());
+    assert_within(std::time::Duration::from_secs(10), begun.elapsed(), String::new);
     holder.kill().ok();
     holder.wait().ok();
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::documents::{Documents, package_folder, repository};
 use super::field::{Field, SETTLE};
-use super::sandbox::{Done, Sandbox, our_folder};
+use super::sandbox::{Done, Sandbox, assert_within, our_folder};
 use super::writer::Writer;
 
 /// On a busy machine apt alone takes a minute; with a wrong unit systemd waits for five.
@@ -279,7 +279,7 @@ fn a_machine_that_shuts_down_keeps_no_client_waiting() {
     field.power_off(2);
     let (rounds, longest) = writer.end(&field.client);
     println!("{rounds} rounds, the longest took {longest:?}");
-    assert!(longest < Duration::from_secs(10), "{longest:?}");
+    assert_within(Duration::from_secs(10), longest, || "a round of the writer".to_owned());
 }
 
 /// Prints the addresses at which `nobody` can listen, however he shares them.
@@ -320,7 +320,10 @@ fn no_user_gets_the_ports_while_the_daemon_is_down() {
     let install = Documents::read().commands("apt install");
     must(field.node(1), &install);
     stays_reserved(field.node(1), "systemctl stop glusterd");
-    stays_reserved(field.node(1), "kill -KILL $(cat /run/glusterd.pid); sleep 0.5");
+    // The stop only keeps systemd from starting it again.
+    let kill = "pid=$(cat /run/glusterd.pid); kill -KILL $pid; \
+                while [ $(systemctl show -P MainPID glusterd) = $pid ]; do sleep 0.1; done; systemctl stop glusterd";
+    stays_reserved(field.node(1), kill);
     must(field.node(1), &install.replace("apt install", "apt reinstall"));
     stays_reserved(field.node(1), "systemctl stop glusterd; systemctl daemon-reexec");
     field.reboot(1);

@@ -58,11 +58,7 @@ impl Pool {
     }
 
     pub fn kill(&self, node: u8) {
-        let script = format!(
-            "pid=$(cat /srv/{node}/pid); kill -9 $pid; \
-             for i in $(seq 500); do [ -e /proc/$pid ] || exit 0; sleep 0.01; done; exit 1"
-        );
-        assert_eq!(self.0.sh(&script).exit, 0, "node {node} does not die");
+        self.0.end_process(&format!("/srv/{node}/pid"), "KILL");
     }
 
     pub fn gluster(&self, node: u8, line: &str) -> Done {

@@ -2,6 +2,7 @@
 //! others.
 
 use super::field::{Backend, Field, Plan, SETTLE, address};
+use super::sandbox::assert_within;
 use std::time::{Duration, Instant};
 
 const NODES: [usize; 3] = [1, 2, 3];
@@ -18,7 +19,7 @@ fn started() -> Field {
 fn quickly(field: &Field, node: usize, line: &str) {
     let begun = Instant::now();
     field.must(node, line);
-    assert!(begun.elapsed() < QUICK, "{line}: {:?}\n{}", begun.elapsed(), field.logs());
+    assert_within(QUICK, begun.elapsed(), || format!("{line}\n{}", field.logs()));
 }
 
 fn is_one_pool(field: &Field) {

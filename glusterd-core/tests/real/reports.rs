@@ -188,6 +188,7 @@ fn a_volume_is_renamed_in_the_files() {
     rename_in_the_files(&field);
     await_only_volume(&field, "new");
     field.until("a start", SETTLE, |field| field.gluster(2, "volume start new").exit == 0);
+    field.agree(&NODES).unwrap();
     field.mount("new");
     assert_eq!(field.client.sh("cat /mnt/m/f3").out, "3\n");
 }

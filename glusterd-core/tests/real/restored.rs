@@ -4,7 +4,8 @@
 use super::field::{Backend, Field, Plan, SETTLE};
 use std::time::Duration;
 
-const SAVE: &str = "rm -rf /srv/saved && cp -a /var/lib/glusterd /srv/saved";
+/// A file that the daemon renames or removes meanwhile makes a copy fail.
+const SAVE: &str = "for n in $(seq 20); do rm -rf /srv/saved && cp -a /var/lib/glusterd /srv/saved && break; sleep 0.2; false; done";
 const RESTORE: &str = "rm -rf /var/lib/glusterd/* && cp -a /srv/saved/. /var/lib/glusterd/";
 
 fn field() -> Field {

@@ -252,11 +252,16 @@ impl Sandbox {
 
     /// Sends the daemon a signal and waits until it is gone.
     pub fn end(&self, signal: &str) {
+        self.end_process("/run/glusterd.pid", signal);
+    }
+
+    /// The same for the daemon with this pid file. It ends itself ten seconds after a signal at the latest.
+    pub fn end_process(&self, pid_file: &str, signal: &str) {
         let script = format!(
-            "pid=$(cat /run/glusterd.pid); kill -{signal} $pid; \
-             for i in $(seq 500); do [ -e /proc/$pid ] || exit 0; sleep 0.01; done; exit 1"
+            "pid=$(cat {pid_file}); kill -{signal} $pid; \
+             while [ $SECONDS -lt 20 ]; do [ -e /proc/$pid ] || exit 0; sleep 0.01; done; exit 1"
         );
-        assert_eq!(self.sh(&script).exit, 0, "the daemon does not end on {signal}");
+        assert_eq!(self.sh(&script).exit, 0, "not within 20s: the end of {pid_file} on {signal}");
     }
 
     /// The last lines of the daemon's log, for a failure's message.
@@ -310,6 +315,12 @@ impl Drop for Sandbox {
         let _ = nix::sys::signal::kill(init, nix::sys::signal::Signal::SIGKILL);
         let _ = self.outer.wait();
     }
+}
+
+/// Fails in the words of [`Sandbox::until`], so that `scripts/test-part` counts the test as late. `what` says what took so long.
+#[track_caller]
+pub fn assert_within(limit: Duration, took: Duration, what: impl FnOnce() -> String) {
+    assert!(took < limit, "not within {limit:?} but {took:?}: {}", what());
 }
 
 /// Sleeps between two questions of a wait, for an eighth of the time since it has `begun`. Each question

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::sandbox::{Kind, Sandbox};
+use super::sandbox::{Kind, Sandbox, assert_within};
 
 /// Processes, files and a server that starts have this long on a busy machine.
 const SETTLE: Duration = Duration::from_secs(60);
@@ -142,7 +142,7 @@ fn a_life(service: &Service) {
     // Unreachable at start: ready all the same, and it says what it waits for.
     let begun = Instant::now();
     sandbox.start();
-    assert!(begun.elapsed() < READY, "{:?}\n{}", begun.elapsed(), sandbox.log_tail());
+    assert_within(READY, begun.elapsed(), || format!("the start\n{}", sandbox.log_tail()));
     let waits = |sandbox: &Sandbox| {
         let log = sandbox.read("/var/log/glusterfs/glusterd.log");
         log.contains("waiting for the coordination service") && log.contains(service.url)
@@ -172,7 +172,7 @@ fn a_life(service: &Service) {
     sandbox.sh("kill -9 $(pgrep -f -- '--brick-name [/]srv/b/1 ')");
     let begun = Instant::now();
     sandbox.start();
-    assert!(begun.elapsed() < READY, "{:?}\n{}", begun.elapsed(), sandbox.log_tail());
+    assert_within(READY, begun.elapsed(), || format!("the start\n{}", sandbox.log_tail()));
     sandbox.until("both bricks online, one anew", SETTLE, |sandbox| online(sandbox) == 2);
     without_the_service(&sandbox, "/mnt/two");
     let bricks = brick_pids(&sandbox);

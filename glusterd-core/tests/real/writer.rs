@@ -1,11 +1,12 @@
 //! A client that writes and reads all the time, and remembers every error and the longest wait.
+//!
+//! Do not switch `performance.write-behind` beside it: GlusterFS's client can then read a file as empty that it has just written.
 
-use std::process::Child;
 use std::time::Duration;
 
 use super::sandbox::Sandbox;
 
-/// Runs until `/run/io.stop` exists, and takes the pause after a round in milliseconds.
+/// Runs until `/run/io.stop` exists, and makes `/run/io.ended` then. Takes the pause after a round in milliseconds.
 /// Each file has to hold what was written to it forty rounds before.
 /// `/run/io.count` holds the number of rounds and the longest of them in microseconds.
 const LOOP: &str = r#"
@@ -38,9 +39,10 @@ while not os.path.exists('/run/io.stop'):
         file.write(f'{count} {int(longest * 1000000)}')
     os.rename('/run/io.new', '/run/io.count')
     time.sleep(int(sys.argv[1]) / 1000)
+open('/run/io.ended', 'w').close()
 "#;
 
-pub struct Writer(Child);
+pub struct Writer(());
 
 impl Writer {
     /// Begins on the file system at `/mnt/m`, with up to ten rounds a second; returns once it writes.
@@ -58,11 +60,11 @@ impl Writer {
         client.sh("rm -f /run/io.*");
         std::fs::write(client.path("/run/writer.py"), LOOP).unwrap();
         // The time limit of one command does not fit this one.
-        let child = client.spawn(&format!("exec setsid python3 /run/writer.py {pause_ms} &"));
+        client.spawn(&format!("exec setsid python3 /run/writer.py {pause_ms} &")).wait().unwrap();
         client.until("the first rounds", Duration::from_secs(30), |client| {
             client.path("/run/io.count").exists()
         });
-        Writer(child)
+        Writer(())
     }
 
     /// Rounds so far, and the longest of them.
@@ -77,14 +79,16 @@ impl Writer {
         client.read("/run/io.errors")
     }
 
-    /// Ends it after a further round; returns rounds and the longest. No round may have failed.
-    pub fn end(mut self, client: &Sandbox) -> (u64, Duration) {
+    /// Ends it after a further round, and waits until it has left the mount. Returns rounds and the longest; none may have failed.
+    pub fn end(self, client: &Sandbox) -> (u64, Duration) {
         let (count, _) = Writer::rounds(client);
         client.until("writing goes on", Duration::from_secs(60), |client| {
             Writer::rounds(client).0 > count
         });
         client.sh("touch /run/io.stop");
-        let _ = self.0.wait();
+        client.until("the last round", Duration::from_secs(60), |client| {
+            client.path("/run/io.ended").exists()
+        });
         let errors = Writer::errors(client);
         assert!(errors.is_empty(), "the client saw {errors}");
         Writer::rounds(client)

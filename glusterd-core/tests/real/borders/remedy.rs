@@ -83,7 +83,9 @@ impl Walk {
                 }
                 Some(Remedy::Keep) => {
                     let side = if self.seed.is_multiple_of(3) { "files" } else { "service" };
-                    self.must(node, &format!("glusterd coordinator keep {side} --yes"));
+                    // The files may lack a volume that is started in the service.
+                    let force = if side == "files" { " --force" } else { "" };
+                    self.must(node, &format!("glusterd coordinator keep {side} --yes{force}"));
                     self.acknowledged.was_decided();
                 }
                 Some(Remedy::Begin(at)) => {

@@ -41,8 +41,10 @@ pub struct ControlGroups;
 
 impl Drop for ControlGroups {
     fn drop(&mut self) {
-        let remove = "find $(awk '$3 == \"cgroup2\" { print $2; exit }' /proc/mounts)/gluster-test-* \
-                      -depth -type d -exec rmdir {} \\; 2> /dev/null";
+        // A machine of another test that still runs has empty groups too, and one that is about to boot has only its own.
+        let remove = "for group in $(awk '$3 == \"cgroup2\" { print $2; exit }' /proc/mounts)/gluster-test-*; do \
+                      grep -q 'populated 0' $group/cgroup.events && [ -n \"$(find $group -mindepth 1 -type d)\" ] && \
+                      find $group -depth -type d -exec rmdir {} \\; ; done 2> /dev/null";
         let _ = Command::new("bash").args(["-c", remove]).status();
     }
 }

@@ -70,6 +70,12 @@ fn outlives(restarts: u64, files: u64, random: &mut Random) -> u64 {
     field.must(1, "volume add-brick v node3:/srv/b/a");
     field.must(2, "volume set v cluster.rebal-throttle lazy");
     field.must(2, "volume rebalance v start");
+    // A process that has not reached all bricks yet fails when a daemon goes, as under stock's.
+    for node in NODES {
+        field.node(node).until("its process is at work", SETTLE, |it| {
+            it.sh("grep -q 'using commit hash' /var/log/glusterfs/v-rebalance.log").exit == 0
+        });
+    }
     let mut before = whole_status(&field, 1);
     let mut under_way = 0;
     for restart in 0..restarts {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::super::field::{Backend, Field, Plan, SETTLE};
+use super::super::sandbox::assert_within;
 use super::super::writer::Writer;
 
 const NODES: [usize; 3] = [1, 2, 3];
@@ -49,7 +50,7 @@ fn pain_12_a_node_is_renamed_and_readdressed_under_io() {
     healed(&field, 0);
     let (rounds, longest) = writer.end(&field.client);
     println!("{rounds} rounds, the longest {longest:?}");
-    assert!(longest < Duration::from_secs(30), "{longest:?}");
+    assert_within(Duration::from_secs(30), longest, || "a round of the writer".to_owned());
 }
 
 /// The first node is known by its address to the store when others come, unless its name leads there. An administrator who

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::super::dice::{Random, setting};
 use super::super::field::{Backend, Field, Plan};
+use super::super::sandbox::assert_within;
 use super::super::writer::Writer;
 
 const NODES: [usize; 3] = [1, 2, 3];
@@ -47,8 +48,9 @@ fn partition(field: &Field, victim: usize, place: &str) -> (Duration, Duration) 
         if stopped.is_none() && !bricks(field, victim).contains_key("/srv/b/q") {
             stopped = Some(cut.elapsed());
         }
-        let late = stopped.is_none() && cut.elapsed() > STOPPED_MAX;
-        assert!(!late, "{place}: it runs after {:?}\n{}", cut.elapsed(), field.logs());
+        assert_within(STOPPED_MAX, stopped.unwrap_or(cut.elapsed()), || {
+            format!("{place}: the brick's end\n{}", field.logs())
+        });
         sleep(Duration::from_millis(300));
     }
     field.heal();

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::super::field::{Backend, Field, Plan, SETTLE};
-use super::super::sandbox::Done;
+use super::super::sandbox::{Done, assert_within};
 
 const NODES: [usize; 3] = [1, 2, 3];
 const SILENT: usize = 3;
@@ -32,9 +32,9 @@ fn others_go_on(field: &Field) {
         (status.join().unwrap(), set.join().unwrap())
     });
     assert_eq!(first_set.0.exit, 0, "{first_set:?}\n{}", field.logs());
-    assert!(first_set.1 < SET_MAX, "{first_set:?}");
+    assert_within(SET_MAX, first_set.1, || format!("{first_set:?}"));
     assert_eq!(first_status.0.exit, 0, "{first_status:?}\n{}", field.logs());
-    assert!(first_status.1 < STATUS_MAX, "{first_status:?}");
+    assert_within(STATUS_MAX, first_status.1, || format!("{first_status:?}"));
     let bricks = shown_bricks(&first_status.0.out);
     assert!(bricks.starts_with(&["node1", "node2"]), "{first_status:?}");
     field.until("Disconnected", DISCONNECTED_MAX, |field| {
@@ -43,7 +43,7 @@ fn others_go_on(field: &Field) {
         })
     });
     let seen = begun.elapsed();
-    assert!(seen < DISCONNECTED_MAX, "Disconnected after {seen:?}");
+    assert_within(DISCONNECTED_MAX, seen, || "Disconnected".to_owned());
     let (status, took) = timed(field, 2, "volume status v");
     assert_eq!((status.exit, shown_bricks(&status.out)), (0, vec!["node1", "node2"]), "{status:?}");
     println!(
@@ -57,7 +57,7 @@ fn the_silent_one(field: &Field) {
     let (refused, took) = timed(field, SILENT, "volume set v user.mark minority");
     assert_ne!(refused.exit, 0, "{refused:?}");
     assert!(refused.err.contains("The coordination service cannot be reached"), "{refused:?}");
-    assert!(took < SET_MAX, "{took:?}: {refused:?}");
+    assert_within(SET_MAX, took, || format!("{refused:?}"));
     let create = format!("volume create w node{SILENT}:/srv/b/w");
     assert_ne!(field.gluster(SILENT, &create).exit, 0);
     assert!(field.must(SILENT, "volume info v").contains("user.mark: before"));

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::super::dice::setting;
 use super::super::field::{Backend, Field, Plan, SETTLE};
-use super::super::sandbox::{Kind, Sandbox};
+use super::super::sandbox::{Kind, Sandbox, assert_within};
 
 const NODES: [usize; 3] = [1, 2, 3];
 const READY_MAX: Duration = Duration::from_secs(10);
@@ -48,8 +48,8 @@ fn pain_10_many_volumes_slow_nothing_down() {
         "{volumes} volumes created in {created:?}; set {set:?}; a node ready {ready:?} after its \
          start, {bytes} bytes received until connected; resident KiB {rss:?}"
     );
-    assert!(set < SET_MAX, "{set:?}");
-    assert!(ready < READY_MAX, "{ready:?}");
+    assert_within(SET_MAX, set, || "a change".to_owned());
+    assert_within(READY_MAX, ready, || "the start".to_owned());
     field.agree(&NODES).unwrap();
 }
 

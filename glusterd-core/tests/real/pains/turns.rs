@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::super::dice::setting;
 use super::super::field::{Backend, Field, Plan, SETTLE};
+use super::super::sandbox::assert_within;
 
 const NODES: [usize; 3] = [1, 2, 3];
 /// A dead node's session ends after ten seconds; the rest is the command's own.
@@ -45,7 +46,7 @@ fn holder_dies(field: &Field) {
         let _either_way = cut_off.join();
         begun.elapsed()
     });
-    assert!(waited < LEASE, "the next change waited {waited:?} for a dead one");
+    assert_within(LEASE, waited, || "the change after a dead one".to_owned());
     println!("the next change after the holder's death: {waited:?}");
     field.start(1);
     field.agree(&NODES).unwrap();
