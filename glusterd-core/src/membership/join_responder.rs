@@ -7,21 +7,21 @@ use super::join_roles::{IN_OTHER_PROBE, JoinRole, JoinRoles, keep_until_adoption
 use super::members::Members;
 use super::missing::NO_MEMBER;
 use super::own_store::{OwnStore, carried_while_alone, is_free};
+use super::own_store_return::settled_view;
 use crate::host::{Host, OperatorEvent};
 use crate::model::{NodeId, daemon_port};
 use crate::rpc::join::{
     FAILED, JoinReq, JoinRsp, LookReq, LookRsp, NEEDS_ADMINISTRATOR, RequestRsp,
 };
-use crate::store::{Freshness, Readiness, Store, VersionedView, View};
+use crate::store::{Freshness, Readiness, Store, View};
 use coord_api::is_root_port;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 /// A daemon that has just started may need that long to know its own pool.
 const READY: Duration = Duration::from_secs(5);
-const AGAIN: Duration = Duration::from_millis(20);
 
 /// The longest name that the DNS allows.
 const HOST_BYTES_MAX: usize = 255;
@@ -54,10 +54,7 @@ pub struct JoinResponder {
 
 impl JoinResponder {
     pub async fn look(&self, _: &LookReq) -> LookRsp {
-        let mut followed = self.store.followed();
-        let current = followed.wait_for(|versioned| versioned.view.freshness == Freshness::Current);
-        drop(timeout(READY, current).await);
-        let versioned = followed.borrow().clone();
+        let versioned = settled_view(&self.store, self.own.as_deref()).await;
         let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
         LookRsp {
             node: versioned.view.me.to_string(),
@@ -158,22 +155,6 @@ impl JoinResponder {
         let mut readiness = self.store.readiness();
         drop(timeout(READY, readiness.wait_for(|now| *now != Readiness::Comparing)).await);
         self.is_ready()
-    }
-
-    /// The view, once it is that of this node's own pool. A node that was detached while it was down first goes to a new store, and
-    /// then begins a new pool there: its view is out of date for a moment after each step.
-    async fn settled_view(&self, own: &dyn OwnStore) -> VersionedView {
-        let until = Instant::now() + READY;
-        loop {
-            let is_leaving = own.was_removed();
-            let pool = self.store.membership().borrow().pool;
-            let versioned = self.store.followed().borrow().clone();
-            let is_current = versioned.view.freshness == Freshness::Current;
-            if (!is_leaving && is_current && versioned.pool == pool) || Instant::now() >= until {
-                return versioned;
-            }
-            sleep(AGAIN).await;
-        }
     }
 
     /// The peer of this uuid, if `view` names it and root asks from its address.
@@ -287,7 +268,7 @@ impl JoinResponder {
         }
         let as_guest = || self.roles.take(JoinRole::Guest).ok_or(format!("it {IN_OTHER_PROBE}"));
         let _role = as_guest()?;
-        let versioned = self.settled_view(&**own).await;
+        let versioned = settled_view(&self.store, Some(&**own)).await;
         // Another invitation may have been followed meanwhile. The node still looks alone then, and would leave that store again.
         as_guest()?;
         if versioned.view.freshness != Freshness::Current || !is_free(&versioned.view) {

@@ -49,7 +49,7 @@ pub use members::{AddressOwner, Members};
 pub use outage::{Trouble, tell_outages, trouble, trouble_of_own};
 pub use own_name::follow_names;
 pub use own_store::{OwnStore, carried_records, is_free};
-pub use own_store_return::return_to_own_store;
+pub use own_store_return::{return_to_own_store, settled_view};
 pub use peer_news::tell_of_peers;
 pub use reachability::track_reachable_peers;
 pub use registry::{Registered, registered, registered_as, registered_at};

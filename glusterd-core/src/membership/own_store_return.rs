@@ -9,6 +9,7 @@ use coord_api::{CarriedRecords, Txn};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 /// Between invitation and being taken in there are a few round trips.
@@ -18,6 +19,9 @@ const NEVER_ANSWERED: Duration = Duration::from_secs(600);
 /// A node's own record and the peers of its pool come one after the other.
 const RECORDS: Duration = Duration::from_millis(300);
 const RETRY: Duration = Duration::from_secs(1);
+/// A node has gone to another store or pool by then, and its view has followed.
+const SETTLING: Duration = Duration::from_secs(5);
+const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
 /// Runs for ever. `was`: the pool this node was in when it started. `forget`: lets go of what it has had in a pool that has
 /// taken it out.
@@ -137,9 +141,31 @@ async fn settle_alone(store: &Store, own: &dyn OwnStore) -> coord_api::Result<Po
     let txn =
         carried.records.iter().fold(Txn::new(), |txn, (key, value)| txn.put(key, value.clone()));
     store.coordinator().txn(txn).await?;
+    // Until the node has heard of its new pool, only the note of the removal says that its view does not count.
+    let mut place = store.membership();
+    drop(tokio::time::timeout(SETTLING, place.wait_for(|place| place.pool == pool)).await);
     own.forget_removal()?;
     tracing::info!("this node is alone in a pool of its own");
     Ok(pool)
+}
+
+/// The view, once it is that of this node's own pool; after five seconds, the view as it is. A node that was detached first goes to a new
+/// store, and begins a new pool there if it was down meanwhile: its view is out of date for a moment after each step.
+pub async fn settled_view(store: &Store, own: Option<&dyn OwnStore>) -> VersionedView {
+    let until = Instant::now() + SETTLING;
+    loop {
+        // In this order, each look finds a step that the one before it has missed.
+        let versioned = store.followed().borrow().clone();
+        let is_on_its_way = own.is_some_and(|own| {
+            own.was_removed() || is_free(&versioned.view) && store.away_for().is_some()
+        });
+        let is_current = versioned.view.freshness == Freshness::Current;
+        if is_current && !is_on_its_way && versioned.pool == store.pool() || Instant::now() >= until
+        {
+            return versioned;
+        }
+        tokio::time::sleep(LOOK_AGAIN).await;
+    }
 }
 
 enum Look {

@@ -15,7 +15,7 @@ use super::refusals::{
     with_exchange,
 };
 use super::request::NodeRequest;
-use crate::membership::Trouble;
+use crate::membership::{Trouble, settled_view};
 use crate::model::{NodeId, Refusal};
 use crate::rpc::Dict;
 use crate::store::history::ChangeAuthor;
@@ -285,9 +285,27 @@ impl Engine {
         self.nodes.refuse_beside_members_behind(view, until).await
     }
 
-    /// A view from which the configuration may be changed. Reads may show all there is where nothing can be
-    /// written any more.
+    /// A view from which the configuration may be changed. A node that was detached while it was down is about to begin a new pool,
+    /// and would leave the change behind in its former one.
     async fn changeable(
+        &self,
+        versioned: VersionedView,
+        until: Instant,
+    ) -> Result<VersionedView, Refusal> {
+        let versioned = self.writable(versioned, until).await?;
+        let Some(own) = self.nodes.local.own_store.as_deref().filter(|own| own.was_removed())
+        else {
+            return Ok(versioned);
+        };
+        settled_view(&self.store, Some(own)).await;
+        if own.was_removed() {
+            return Err(not_ready());
+        }
+        self.writable(self.store.versioned_view(), until).await
+    }
+
+    /// A current view of a node that is ready. Reads may show all there is where nothing can be written any more.
+    async fn writable(
         &self,
         mut versioned: VersionedView,
         until: Instant,

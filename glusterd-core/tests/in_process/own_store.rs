@@ -1,10 +1,14 @@
 //! What a node does to the built-in store by itself.
 
+use crate::matrix::CREATE;
 use crate::members::formed;
+use crate::mortal::Fuse;
+use crate::world::{Life, World};
 use async_trait::async_trait;
 use coord_api::{CarriedRecords, Result, Revision, mem::Mem};
 use glusterd_core::membership::{OwnStore, keep_masters, return_to_own_store};
 use glusterd_core::model::{NodeId, Peer, PeerState};
+use glusterd_core::rpc::join::JoinReq;
 use glusterd_core::store::{Edit, Pool, Readiness, Store, View};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +26,7 @@ pub struct FakeOwnStore {
     pub has_keys: bool,
     pub has_joined: bool,
     pub was_left: AtomicBool,
+    pub was_removed: AtomicBool,
     /// The masters that it was told, each time.
     pub masters: Mutex<Vec<Vec<NodeId>>>,
 }
@@ -55,10 +60,11 @@ impl OwnStore for FakeOwnStore {
     fn set_host_names(&self, _: &[&Peer]) {}
 
     fn was_removed(&self) -> bool {
-        false
+        self.was_removed.load(Ordering::SeqCst)
     }
 
     fn forget_removal(&self) -> Result<()> {
+        self.was_removed.store(false, Ordering::SeqCst);
         Ok(())
     }
 
@@ -179,4 +185,45 @@ fn a_detached_node_does_not_erase_the_masters_of_its_former_pool() {
     pool.until("it is alone", |pool| pool.view(2).others().next().is_none());
     std::thread::sleep(Duration::from_secs(1));
     assert!(own.masters.lock().iter().all(|it| *it == [first]), "{:?}", own.masters);
+}
+
+/// A node that was detached while it was down has a new store, and has yet to begin a pool there.
+fn as_removed(act: impl AsyncFnOnce(&Life<'_>, Arc<FakeOwnStore>)) {
+    let (mut world, own) = (World::new(1), Arc::new(FakeOwnStore::default()));
+    world.own_store = Some(own.clone());
+    world.live(&Fuse::new(), async |life| {
+        own.was_removed.store(true, Ordering::SeqCst);
+        act(life, own).await;
+    });
+}
+
+#[test]
+fn a_removed_node_follows_an_invitation_as_soon_as_it_has_settled() {
+    as_removed(async |life, own| {
+        let store = &life.parts.store;
+        let mut settling =
+            Box::pin(return_to_own_store(store.clone(), own.clone(), store.pool(), || ()));
+        // No other task runs between its last step and the invitation.
+        while futures_util::poll!(&mut settling).is_pending() && own.was_removed() {
+            sleep(Duration::from_millis(1)).await;
+        }
+        let node = NodeId::fresh().to_string();
+        let asked = JoinReq { node, host: "h".to_owned(), invitation: String::new() };
+        assert_eq!(life.parts.join_responder().join(&asked, None).await, Ok(()));
+    });
+}
+
+#[test]
+fn a_removed_node_keeps_a_volume_that_is_created_before_it_has_settled() {
+    as_removed(async |life, own| {
+        let (store, former) = (&life.parts.store, life.parts.store.pool());
+        let settle_late = async {
+            sleep(Duration::from_millis(300)).await;
+            tokio::spawn(return_to_own_store(store.clone(), own, former, || ()));
+        };
+        tokio::join!(life.run(CREATE), settle_late).0.unwrap();
+        let mut views = store.followed();
+        let in_new_pool = views.wait_for(|now| now.pool != former).await.unwrap().view.clone();
+        assert!(in_new_pool.volume("v").is_some());
+    });
 }

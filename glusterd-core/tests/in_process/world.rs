@@ -8,7 +8,7 @@ use glusterd_core::cli::ROWS;
 use glusterd_core::daemon::{DaemonParts, Dependencies};
 use glusterd_core::host::fake::FakeHost;
 use glusterd_core::host::{BrickFs, Dirs, Host};
-use glusterd_core::membership;
+use glusterd_core::membership::{self, OwnStore};
 use glusterd_core::mirror::Mirror;
 use glusterd_core::model::{Brick, Refusal, SnapshotName, Volume, VolumeName, VolumeSnapshot};
 use glusterd_core::rpc::Dict;
@@ -38,13 +38,16 @@ pub struct World {
     work: tempfile::TempDir,
     /// A brick that passes every check and cannot be marked.
     pub spoiled: Arc<Mutex<Option<&'static str>>>,
+    /// `None`: `mem` is a shared service.
+    pub own_store: Option<Arc<dyn OwnStore>>,
 }
 
 impl World {
     pub fn new(seed: u64) -> World {
         let host = Arc::new(FakeHost::new(seed));
         host.add_local("h");
-        World { mem: Mem::new(), host, work: tempfile::tempdir().unwrap(), spoiled: Arc::default() }
+        let work = tempfile::tempdir().unwrap();
+        World { mem: Mem::new(), host, work, spoiled: Arc::default(), own_store: None }
     }
 
     pub fn work(&self) -> &Path {
@@ -128,7 +131,7 @@ impl Life<'_> {
             member_client: Arc::new(NoPeers),
             coordinator,
             identity,
-            own_store: None,
+            own_store: world.own_store.clone(),
             tls: None,
         };
         let parts = DaemonParts::assemble(&settings, ground).await.unwrap();
