@@ -283,6 +283,7 @@ impl LocalNode {
     }
 
     pub(super) async fn status(&self, volume: &str, detail: bool) -> NodeStatus {
+        self.supervisor.await_known_bricks(&self.store.view(), volume).await;
         let mut status = NodeStatus::observed(&self.supervisor, &self.store.view(), volume);
         if detail {
             for row in &mut status.bricks {

@@ -30,6 +30,7 @@ impl LocalNode {
     ) -> Result<Vec<PlannedBrick>, Refusal> {
         let view = self.store.view();
         let volume = view.any_volume(&asked.volume).ok_or_else(no_such_volume)?;
+        self.supervisor.await_known_bricks(&view, &asked.volume).await;
         let status = NodeStatus::observed(&self.supervisor, &view, &asked.volume);
         let plan = async |(index, brick): (usize, &Brick)| {
             let name = format!("{}_{index}", asked.name);

@@ -26,7 +26,7 @@ const EVENTS_MAX: usize = 1024;
 /// Longest wait for an expected brick. After ten seconds a client goes on without the copies that it has not heard of.
 const EXPECTED_MAX: Duration = Duration::from_secs(8);
 /// Between two looks for an expected brick: one that is attached to a process enters without an event.
-const EXPECTED_POLL: Duration = Duration::from_millis(10);
+pub(super) const EXPECTED_POLL: Duration = Duration::from_millis(10);
 
 /// A connection to this daemon; numbers come from the RPC server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -128,13 +128,17 @@ impl Ports {
         self.expected.lock().remove(name);
     }
 
+    pub(super) fn is_expected(&self, name: &str) -> bool {
+        self.expected.lock().get(name).is_some_and(|until| *until > Instant::now())
+    }
+
     /// As [`Ports::port_of`], after an expected brick has had its time to start. A client that is told that there is no
     /// port asks again after three seconds only.
     pub async fn await_port(&self, name: &str) -> Option<u16> {
         loop {
-            let until = self.expected.lock().get(name).copied();
+            let is_expected = self.is_expected(name);
             let port = self.port_of(name);
-            if port.is_some() || until.is_none_or(|until| until <= Instant::now()) {
+            if port.is_some() || !is_expected {
                 return port;
             }
             tokio::time::sleep(EXPECTED_POLL).await;

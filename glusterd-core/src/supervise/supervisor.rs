@@ -5,7 +5,7 @@ use super::disk_reads::DiskReads;
 use super::first_quorum::FirstQuorum;
 use super::launch::LaunchSettings;
 use super::newer_volumes::NewerVolumes;
-use super::ports::Ports;
+use super::ports::{EXPECTED_POLL, Ports};
 use super::process_client::{ProcessCall, ProcessClient};
 use super::rebalance::RebalanceRecord;
 use super::record::{BrickKey, BrickRecord, BrickRecords, Detach, Running, State, WatchedVolumes};
@@ -34,6 +34,8 @@ use uuid::Uuid;
 const LAUNCHES_MAX: usize = 8;
 /// Bounds what nobody waits for any more: whoever calls has a shorter limit of its own.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3600);
+/// Finding a brick that runs takes milliseconds, unless its disk hangs.
+const FIND_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What works, or worked, on a volume's task here.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -238,6 +240,22 @@ impl Supervisor {
     pub fn brick(&self, volume: &VolumeName, path: &str) -> Option<Running> {
         let bricks = self.bricks.lock();
         bricks.get(&BrickKey::new(volume, path))?.state.running().cloned()
+    }
+
+    /// Waits up to three seconds while this node has bricks of the volume that it expects, and has neither found nor tried to start yet.
+    /// Right after the daemon's start they would pass for down.
+    pub async fn await_known_bricks(&self, view: &View, volume: &str) {
+        let Some(volume) = view.any_volume(volume) else { return };
+        let is_unknown = |path: &str| {
+            self.ports.is_expected(path)
+                && !self.bricks.lock().contains_key(&BrickKey::new(&volume.name, path))
+        };
+        let until = tokio::time::Instant::now() + FIND_TIMEOUT;
+        while volume.local_bricks(view.me).any(|(_, brick)| is_unknown(&brick.path))
+            && tokio::time::Instant::now() < until
+        {
+            tokio::time::sleep(EXPECTED_POLL).await;
+        }
     }
 
     /// Of the volume's brick that is known to run for the longest time.

@@ -116,6 +116,21 @@ fn a_pool_is_formed_and_taken_apart() {
 }
 
 #[test]
+fn a_daemon_that_has_just_started_shows_its_running_brick_as_online() {
+    let mut pool = formed(3, 251);
+    done(create(&pool, 0, "v"));
+    done(simple(&pool, 0, START, "v"));
+    for round in 0..5 {
+        whole(&pool, 3);
+        pool.settle();
+        pool.kill(0);
+        pool.start(0);
+        let status = done(pool.begin(0, STATUS, &[("volname", "v"), ("cmd", "256")]));
+        assert_eq!(status.int::<u32>("brick0.status"), Some(1), "start {round}");
+    }
+}
+
+#[test]
 fn every_node_serves_the_whole_pool() {
     let mut pool = formed(3, 2);
     done(create(&pool, 1, "v"));
