@@ -147,6 +147,10 @@ impl Dirs {
         format!("{}/shd/{volume}/{volume}-shd.pid", self.run)
     }
 
+    pub fn shd_log(&self) -> String {
+        format!("{}/glustershd.log", self.log)
+    }
+
     /// The socket of the self-heal daemon that was launched for `volume`.
     pub fn shd_socket(&self, volume: &VolumeName, me: NodeId) -> String {
         socket(&format!("{}/shd/{volume}/run-{me}", self.run))

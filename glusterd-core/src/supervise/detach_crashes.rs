@@ -3,19 +3,14 @@
 //! A brick that has ended stays down, since somebody may have ended it on purpose. Here the stop of one brick has ended the others, so they
 //! are started again. Seen on 11.1, in `changelog`, 0.1 seconds after the process had answered the request to stop.
 
+use super::crash_report::has_crashed;
 use super::record::{BrickKey, Detach, Running, State};
 use super::supervisor::Supervisor;
-use crate::host::Command;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// A crash within this time after a stop counts as its consequence. It includes the writing of a core file.
 const CRASH_TIME: Duration = Duration::from_secs(60);
-/// GlusterFS writes this to its log when it crashes, and not when it is told to end or is killed.
-const CRASH_LINE: &str = "\nsignal received: ";
-/// Of the log's end: the report has a line for each frame of the stack.
-const REPORT_BYTES_MAX: u64 = 16 << 10;
-const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Supervisor {
     /// To be called before the brick of `pid_file` is asked to leave its process.
@@ -30,9 +25,7 @@ impl Supervisor {
         let detach = self.detaches.lock().remove(&process.pid);
         let detach = detach.filter(|it| it.at.elapsed() < CRASH_TIME && !dead.is_empty());
         let Some(Detach { log, .. }) = detach else { return };
-        let tail = Command::new("/usr/bin/tail").args(["-c", &REPORT_BYTES_MAX.to_string(), &log]);
-        let read = self.host.output(&tail, READ_TIMEOUT, REPORT_BYTES_MAX).await;
-        if !read.is_ok_and(|(_, end)| String::from_utf8_lossy(&end).contains(CRASH_LINE)) {
+        if !has_crashed(&*self.host, &log).await {
             return;
         }
         tracing::error!(

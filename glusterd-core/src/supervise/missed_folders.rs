@@ -4,6 +4,7 @@
 //! folders that nobody has looked up since, and the first set of a volume is its oldest one. Only the log tells when a set was reached.
 //! Facts: xlators/cluster/dht/src/dht-helper.c:862, dht-common.c:6827 (v10.3; the same in v11.1).
 
+use super::crash_report::STARTS;
 use super::supervisor::Supervisor;
 use crate::host::Host;
 use crate::model::{Brick, Volume};
@@ -20,8 +21,6 @@ const NOTICE_TIME: TimeDelta = TimeDelta::milliseconds(250);
 const TICK: TimeDelta = TimeDelta::milliseconds(10);
 /// If the work begins so long after a set was reached, the process has waited for a silent brick.
 const SILENCE_TIME: TimeDelta = TimeDelta::seconds(2);
-/// In the first line of each process.
-const STARTS: &str = "I [MSGID: 100030]";
 /// In the line with which the work begins, once all sets have answered or been given up.
 const BEGINS: &str = "gf_defrag_start_crawl using commit hash";
 

@@ -17,6 +17,7 @@ mod brick_work;
 mod connectors;
 mod counters;
 mod counting;
+mod crash_report;
 mod detach_crashes;
 mod disk_reads;
 mod first_quorum;

@@ -64,8 +64,8 @@ impl Supervisor {
         }
     }
 
-    /// Starts those again that have died and for which writes wait. `false`: there was none. Nothing is started while all bricks of
-    /// the node are down, as after `stop-all-gluster-processes.sh`.
+    /// Starts those again that have died and for which writes wait, and a self-heal daemon that has crashed. `false`: there was none.
+    /// Nothing is started while all bricks of the node are down, as after `stop-all-gluster-processes.sh`.
     pub async fn restart_services(self: &Arc<Supervisor>, view: &Arc<View>) -> bool {
         let states: Vec<State> = self.bricks.lock().values().map(|it| it.state.clone()).collect();
         if states.contains(&State::Dead) && states.iter().all(|it| it.running().is_none()) {
@@ -78,7 +78,7 @@ impl Supervisor {
                 has_tried |= self.serving.alone(self.restart_service(view, service)).await;
             }
         }
-        has_tried
+        has_tried | self.restart_shd(view).await
     }
 
     /// Whether it was tried. One whose volumes have changed is left to the turn that has written their volfiles.

@@ -12,6 +12,12 @@ use crate::host::Command;
 use crate::model::{Volume, VolumeName};
 use crate::store::View;
 use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A process that crashes at the same file each time would fill the disk with core files.
+const RESTARTS_MAX: usize = 3;
+const RESTARTS_TIME: Duration = Duration::from_secs(3600);
 
 /// Every node heals for every such volume, with or without bricks of it. The volume options that
 /// switch healing off work inside the process.
@@ -87,6 +93,20 @@ fn changes(topologies: &BTreeMap<VolumeName, u64>, record: &ShdRecord) -> Vec<Sh
     added.chain(detach).chain(renewed.into_iter().map(ShdMove::Attach)).collect()
 }
 
+/// When the process was started again after a crash.
+#[derive(Debug, Default)]
+pub struct ShdRestarts(Vec<Instant>);
+
+impl ShdRestarts {
+    /// Counts a further one, unless there were three in the last hour.
+    pub fn admit(&mut self, now: Instant) -> bool {
+        self.0.retain(|at| now - *at < RESTARTS_TIME);
+        let is_admitted = self.0.len() < RESTARTS_MAX;
+        self.0.extend(is_admitted.then_some(now));
+        is_admitted
+    }
+}
+
 pub fn served_stamp(view: &View) -> Stamp {
     stamp(view.volumes.values().map(AsRef::as_ref).filter(|volume| is_served(volume)))
 }
@@ -96,7 +116,7 @@ pub fn command(cx: LaunchContext<'_>, volume: &VolumeName) -> Command {
     cx.program(GLUSTERFS, "valgrind-glustershd.log")
         .args(["-s", cx.server(), "--volfile-id", &format!("shd/{volume}")])
         .args(server_port())
-        .args(["-p", &dirs.shd_pid_file(volume), "-l", &format!("{}/glustershd.log", dirs.log)])
+        .args(["-p", &dirs.shd_pid_file(volume), "-l", &dirs.shd_log()])
         .args(["-S", &dirs.shd_socket(volume, view.me)])
         .args(cx.global_threading())
         .args(cx.localtime())

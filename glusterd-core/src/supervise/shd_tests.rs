@@ -87,3 +87,11 @@ fn the_command_line_is_stocks() {
     let want = want.replace("SOCKET", &dirs.shd_socket(&name("v1"), pool.me));
     assert_eq!(format!("{} {}", command.program, command.args.join(" ")), want);
 }
+
+#[test]
+fn a_process_that_keeps_crashing_is_started_three_times_an_hour() {
+    let (mut restarts, begun) = (ShdRestarts::default(), Instant::now());
+    let admitted = [0, 1, 2, 3, 59, 60, 60, 61]
+        .map(|minutes| restarts.admit(begun + Duration::from_secs(60 * minutes)));
+    assert_eq!(admitted, [true, true, true, false, false, true, false, true]);
+}

@@ -1,5 +1,6 @@
 //! Acts on the moves of `shd`.
 
+use super::crash_report::has_crashed;
 use super::launch::LaunchContext;
 use super::notices::HEALER;
 use super::process_client::ProcessCall;
@@ -70,6 +71,27 @@ impl Supervisor {
         });
         record.stamp = stamp;
         failures
+    }
+
+    /// Starts it again if it has crashed: no copy on this node is healed meanwhile. One that somebody has ended stays down, as in stock.
+    /// Returns whether it was tried.
+    pub(super) async fn restart_shd(self: &Arc<Supervisor>, view: &Arc<View>) -> bool {
+        let is_dead = || self.shd.lock().as_ref().is_some_and(|it| it.state == State::Dead);
+        let log = self.host.dirs().shd_log();
+        if !is_dead() || !has_crashed(&*self.host, &log).await {
+            return false;
+        }
+        let restart = async {
+            let view = self.serving.newest().unwrap_or_else(|| view.clone());
+            if !is_dead() || !self.shd_restarts.lock().admit(Instant::now()) {
+                return false;
+            }
+            tracing::warn!(log, "the self-heal daemon has crashed, and is started again");
+            self.shd.lock().iter_mut().for_each(|record| record.state = State::Stopped);
+            self.converge_shd(&view).await;
+            true
+        };
+        self.serving.alone(restart).await
     }
 
     async fn perform_shd(

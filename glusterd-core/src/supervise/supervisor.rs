@@ -12,7 +12,7 @@ use super::record::{BrickKey, BrickRecord, BrickRecords, Detach, Running, State,
 use super::replication::{MonitorRecord, SessionKey};
 use super::service::{SELF_HEAL, SERVICES, ServiceKey, ServiceKind, ServiceRecord, daemons_of};
 use super::serving::{Failure, Serving};
-use super::shd::ShdRecord;
+use super::shd::{ShdRecord, ShdRestarts};
 use super::signers::SignerRecord;
 use super::turns::Turns;
 use crate::host::Host;
@@ -79,6 +79,7 @@ pub struct Supervisor {
     pub(super) bricks: Mutex<BrickRecords>,
     pub(super) services: Mutex<BTreeMap<ServiceKey, ServiceRecord>>,
     pub(super) shd: Mutex<Option<ShdRecord>>,
+    pub(super) shd_restarts: Mutex<ShdRestarts>,
     pub(super) healing: Mutex<WatchedVolumes>,
     pub(super) rebalances: Mutex<BTreeMap<VolumeName, RebalanceRecord>>,
     pub(super) monitors: Mutex<BTreeMap<SessionKey, MonitorRecord>>,
@@ -133,6 +134,7 @@ impl Supervisor {
             bricks: Mutex::default(),
             services: Mutex::default(),
             shd: Mutex::default(),
+            shd_restarts: Mutex::default(),
             healing: Mutex::default(),
             rebalances: Mutex::default(),
             monitors: Mutex::default(),

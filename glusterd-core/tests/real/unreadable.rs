@@ -80,6 +80,29 @@ fn a_self_heal_daemon_that_hangs_is_replaced_when_a_volume_starts() {
     writer.end(&field.client);
 }
 
+/// One that somebody has killed stays down, also where the log still has the report of an earlier crash.
+#[test]
+fn a_self_heal_daemon_that_crashes_is_started_again() {
+    let field = with_mounted_copies();
+    field.must(1, "volume create w replica 3 node{1,2,3}:/srv/b/w force");
+    field.must(1, "volume start w");
+    let (writer, node) = (Writer::begin(&field.client), field.node(3));
+    let healer = || node.sh("pgrep -f 'process-name glustersh[d]'").out;
+    let crashed = healer();
+    must(node, &format!("kill -SEGV {crashed}"));
+    node.until("another one heals both volumes", SETTLE, |node| {
+        let now = healer();
+        ![&*crashed, ""].contains(&&*now)
+            && node.sh("cat /run/gluster/shd/[vw]/*.pid").out == now.repeat(2)
+    });
+    field.until("it answers", SETTLE, |field| field.gluster(3, "volume heal w").exit == 0);
+    must(node, &format!("kill -KILL {}", healer()));
+    // Longer than the pause after a restart.
+    std::thread::sleep(Duration::from_secs(15));
+    assert_eq!(healer(), "");
+    writer.end(&field.client);
+}
+
 #[test]
 fn a_stop_that_takes_long_ends_no_daemon_of_a_volume_that_was_started_meanwhile() {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);
