@@ -162,6 +162,7 @@ impl DaemonParts {
             departures: Arc::default(),
             join_roles: Arc::default(),
             snapshot_work: Arc::default(),
+            quota_turns: Arc::default(),
             roots: settings.bricks.clone(),
             trends: Arc::default(),
             bind_address: settings.bind_address.clone(),

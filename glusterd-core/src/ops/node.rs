@@ -18,7 +18,7 @@ use crate::model::{Brick, BrickRef, NodeId, Refusal, Volume, VolumeName, errno};
 use crate::rpc::Dict;
 use crate::rpc::brick::{BrickAnswer, BrickProc};
 use crate::store::{Store, View};
-use crate::supervise::{CallFailed, Running, Supervisor};
+use crate::supervise::{CallFailed, Running, Supervisor, Turns};
 use coord_api::Revision;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,6 +37,8 @@ pub struct LocalNode {
     pub marks: Arc<Marks>,
     pub departures: Arc<Departures>,
     pub snapshot_work: Arc<SnapshotWork>,
+    /// For quota's mounts and crawls, by the path that they use.
+    pub quota_turns: Arc<Turns<String>>,
     pub roots: RootSettings,
     pub trends: Arc<Trends>,
     /// With a bind address only that one is this node, as for several daemons on one machine.

@@ -13,10 +13,11 @@ use super::node::{LocalNode, no_such_volume};
 use super::node_locks::{GLUSTERFS, MOUNT_BOUND, make_mount_folder, remove_mount_folder};
 use super::quota::{QuotaStep, QuotaUsage, limit_attribute};
 use super::quota_usage::read_all;
-use crate::host::{Command, Host, ProcessRef, reason};
+use crate::host::{Command, Host, Process, ProcessRef, reason};
 use crate::model::{Brick, Refusal, Volume, VolumeName, strip_dash_path};
 use crate::supervise::server_port;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +25,8 @@ use std::time::Duration;
 const CALL_BOUND: Duration = Duration::from_secs(60);
 /// The CLI reads thousands of limits in less.
 const LIST_BOUND: Duration = Duration::from_secs(600);
+/// The next list waits so long for one that is being read: a CLI that was killed never unmounts.
+const LIST_TURN: Duration = Duration::from_secs(5);
 /// Begins the names of hidden folders.
 const HIDDEN: &str = "quota-mount.";
 /// Processes follow a change within seconds; a crawl without them would count nothing.
@@ -70,11 +73,7 @@ impl LocalNode {
         let volume = view.volume(volume).cloned().ok_or_else(no_such_volume)?;
         match step {
             QuotaStep::Gfids { path } => return Ok(Some(self.gfids(&volume, path).await)),
-            QuotaStep::MountForList => {
-                let place =
-                    quota_mount(&self.host, &self.volfile_server(), &volume.name, "list").await?;
-                tokio::spawn(end_when_read(self.host.clone(), place));
-            }
+            QuotaStep::MountForList => self.mount_for_list(&volume.name).await?,
             QuotaStep::SetLimit { .. } | QuotaStep::RemoveLimit { .. } => {
                 self.change_limit(&volume.name, step.clone()).await?;
             }
@@ -106,6 +105,32 @@ impl LocalNode {
 
     fn volfile_server(&self) -> String {
         self.bind_address.clone().unwrap_or_else(|| "localhost".to_owned())
+    }
+
+    /// The CLI unmounts what it has read the limits from, and cannot remove the rest: that is done here. All lists of a volume find
+    /// their mounts at one place, so the next one waits for that.
+    async fn mount_for_list(&self, volume: &VolumeName) -> Result<(), Refusal> {
+        let (host, turns) = (self.host.clone(), self.quota_turns.clone());
+        let turn = turns.take(&quota_mount_dir(&host, volume, "list")).await;
+        let dir = quota_mount(&host, &self.volfile_server(), volume, "list").await?;
+        let hidden = host.link_of_root(&dir).await.unwrap_or_default();
+        let client = host.process_of(&mount_pid_file(&host, &dir)).await;
+        tokio::spawn(async move {
+            let mut ended = pin!(await_client(&*host, client));
+            let _turn = match tokio::time::timeout(LIST_TURN, &mut ended).await {
+                Ok(()) => turn,
+                Err(_) => {
+                    drop(turn);
+                    ended.await;
+                    turns.take(&dir).await
+                }
+            };
+            // A later command may have mounted anew.
+            if host.link_of_root(&dir).await.is_ok_and(|now| now == hidden) {
+                end_mount(&host, &dir).await;
+            }
+        });
+        Ok(())
     }
 
     pub(super) async fn quota_usage(&self, volume: &str) -> Result<Vec<QuotaUsage>, Refusal> {
@@ -143,7 +168,7 @@ impl LocalNode {
     fn crawl(&self, volume: Arc<Volume>, enabled: bool) {
         let server = self.volfile_server();
         let (host, store, me) = (self.host.clone(), self.store.clone(), self.me());
-        let converger = self.converger.clone();
+        let (converger, turns) = (self.converger.clone(), self.quota_turns.clone());
         tokio::spawn(async move {
             let name = volume.name.clone();
             let mut views = store.subscribe();
@@ -161,11 +186,12 @@ impl LocalNode {
             if tokio::time::timeout(CHANGE_BOUND, ready).await.ok().flatten().is_none() {
                 tracing::warn!(%name, "the volume's processes are late: its files are visited anyway");
             }
-            // A late clean-up would end the count of a quota that is on again.
-            if !is_so(&store.versioned_view()) {
-                return tracing::info!(%name, "quota is not as that command has wanted it: no files are visited");
-            }
+            let _turn = turns.take(&host.dirs().volume(&name)).await;
             for (_, brick) in volume.local_bricks(me) {
+                // A late clean-up would end the count of a quota that is on again.
+                if !is_so(&store.versioned_view()) {
+                    return tracing::info!(%name, "quota is not as that command has wanted it: no more files are visited");
+                }
                 if let Err(error) = crawl_brick(&host, &server, &volume, brick, enabled).await {
                     tracing::warn!(path = brick.path, %error, "quota's visit of a brick failed");
                 }
@@ -285,21 +311,11 @@ async fn end_mount(host: &Arc<dyn Host>, dir: &str) {
     let _not_there_is_fine = host.unlink(&mount_pid_file(host, dir)).await;
 }
 
-/// The CLI unmounts what it has read the limits from, and cannot remove the rest.
-async fn end_when_read(host: Arc<dyn Host>, dir: String) {
-    let hidden = host.link_of_root(&dir).await.unwrap_or_default();
-    match host.process_of(&mount_pid_file(&host, &dir)).await {
-        Some(client) => {
-            let marker = client.args.last().cloned().unwrap_or_default();
-            let client = ProcessRef { pid: client.pid, marker };
-            host.exited(&client, Some(LIST_BOUND)).await;
-        }
-        None => tokio::time::sleep(LIST_BOUND).await,
-    }
-    // A later command may have mounted anew.
-    if host.link_of_root(&dir).await.is_ok_and(|now| now == hidden) {
-        end_mount(&host, &dir).await;
-    }
+/// Until the process of a list's mount has ended, or the CLI has had its time.
+async fn await_client(host: &dyn Host, client: Option<Process>) {
+    let Some(client) = client else { return tokio::time::sleep(LIST_BOUND).await };
+    let marker = client.args.last().cloned().unwrap_or_default();
+    host.exited(&ProcessRef { pid: client.pid, marker }, Some(LIST_BOUND)).await;
 }
 
 async fn crawl_brick(

@@ -18,6 +18,20 @@ fn make_volume_with_limit(machine: &Sandbox) {
     }
 }
 
+/// As those of a monitor and of an administrator.
+#[test]
+fn lists_of_limits_at_the_same_time_are_all_whole() {
+    let machine = Sandbox::started(Kind::Ours);
+    make_volume_with_limit(&machine);
+    let list = || {
+        for _ in 0..4 {
+            let listed = machine.must("volume quota v list");
+            assert!(listed.contains("10.0MB"), "{listed}");
+        }
+    };
+    std::thread::scope(|scope| (0..3).for_each(|_| drop(scope.spawn(list))));
+}
+
 /// What is written through them is bound by no quota.
 #[test]
 fn only_root_reaches_the_mounts_of_quota() {
