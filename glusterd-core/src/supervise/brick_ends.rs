@@ -2,9 +2,10 @@
 
 use super::brick::adopted;
 use super::ports::PortEvent;
-use super::record::{BrickRecord, BrickRetry, Running, State};
+use super::record::{BrickKey, BrickRetry, Running, State};
 use super::supervisor::Supervisor;
 use crate::host::OperatorEvent;
+use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use tokio::sync::broadcast::error::RecvError;
@@ -31,27 +32,40 @@ impl Supervisor {
         self.processes_changed();
         let (supervisor, process) = (self.clone(), process.clone());
         self.keep(tokio::spawn(async move {
-            supervisor.restore_pid_files().await;
-            supervisor.retry_after_crash(&process, &dead).await;
+            tokio::join!(
+                supervisor.restore_pid_files(),
+                supervisor.retry_after_crash(&process, &dead)
+            );
         }));
     }
 
     /// A process takes the pid file away that it was started with. By then it may be that of a brick
     /// which has left the process and has one of its own.
     async fn restore_pid_files(&self) {
-        let running: Vec<(String, i32)> = {
+        let running = |key: &BrickKey| {
             let bricks = self.bricks.lock();
-            let pid = |record: &BrickRecord| Some(record.state.running()?.pid);
-            bricks.values().filter_map(|r| Some((r.pid_file.clone(), pid(r)?))).collect()
+            let record = bricks.get(key)?;
+            Some((record.pid_file.clone(), record.state.running()?.pid))
         };
-        for (pid_file, pid) in running {
-            let missing = self.host.read(&pid_file, PID_FILE_BYTES_MAX).await.is_err();
-            if missing
+        let lacking = async |key: &BrickKey| {
+            let (pid_file, pid) = running(key)?;
+            self.host.read(&pid_file, PID_FILE_BYTES_MAX).await.is_err().then_some((pid_file, pid))
+        };
+        let keys = Vec::from_iter(self.bricks.lock().keys().cloned());
+        let mut found = Vec::new();
+        for key in &keys {
+            found.extend(lacking(key).await.map(|_| key));
+        }
+        let restore = async |key: &BrickKey| {
+            // A stop of the brick may have removed the file just now.
+            let _turn = self.turns.take(&key.volume).await;
+            if let Some((pid_file, pid)) = lacking(key).await
                 && let Err(err) = self.host.write(&pid_file, format!("{pid}\n").as_bytes()).await
             {
                 tracing::warn!(pid_file, %err, "a running brick has no pid file");
             }
-        }
+        };
+        join_all(found.into_iter().map(restore)).await;
     }
 
     /// Follows sign-ins and sign-outs until the supervisor is gone.
