@@ -121,8 +121,9 @@ impl Takeover {
             }
             tokio::time::sleep(RETRY).await;
         }
-        self.decisions.settled().await;
+        // In this order, since `coordinator keep` says that it is done when the question has gone.
         self.store.set_readiness(Readiness::Ready);
+        self.decisions.settled().await;
         let forget_votes = async {
             let Some(bootstrap) = &self.bootstrap else { return };
             // Also one that was given before a restart.
