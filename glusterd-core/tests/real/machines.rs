@@ -117,10 +117,7 @@ fn what_others_stopped_is_ended() {
 fn copy(field: &Field, from: usize, to: usize) {
     let work = "/var/lib/glusterd";
     assert_eq!(field.node(to).sh(&format!("rm -rf {work}/*")).exit, 0);
-    let files = field.node(from).path(&format!("{work}/."));
-    let mut copied = std::process::Command::new("cp");
-    copied.arg("-a").arg(files).arg(field.node(to).path(work));
-    assert!(copied.status().unwrap().success());
+    field.node(from).copy_folder(work, field.node(to), work);
 }
 
 fn members(field: &Field, node: usize) -> usize {

@@ -109,8 +109,7 @@ fn who_hears_a_probe_learns_nothing() {
 fn a_detached_node_cannot_come_back_with_its_old_files() {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);
     field.must(1, "volume create v node1:/srv/b/v");
-    let copied = field.node(3).sh("cp -a /var/lib/glusterd/coordination /run/copy");
-    assert_eq!(copied.exit, 0, "{copied:?}");
+    field.node(3).copy_folder("/var/lib/glusterd/coordination", field.node(3), "/run/copy");
     field.must(1, "peer detach node3");
     field.kill(3);
     let restored = "rm -rf /var/lib/glusterd/coordination && \

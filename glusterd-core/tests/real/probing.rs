@@ -45,11 +45,7 @@ fn nodes_are_probed_and_detached_at_any_pace() {
     }
     // A copied machine whose uuid was removed, as guides for templates say.
     field.node(3).end("TERM");
-    let copy = std::process::Command::new("cp")
-        .args(["-a", "-T"])
-        .args([field.node(1).path("/var/lib/glusterd"), field.node(3).path("/var/lib/glusterd")])
-        .status();
-    assert!(copy.unwrap().success());
+    field.node(1).copy_folder("/var/lib/glusterd", field.node(3), "/var/lib/glusterd");
     field.node(3).sh("rm /var/lib/glusterd/glusterd.info");
     field.start(3);
     field.must(1, "peer probe node3");

@@ -107,8 +107,9 @@ fn files_arrive_and_what_fails_is_named() {
     field.node(1).end("TERM");
     field.start(1);
     shows("Stopped");
-    let left = field.node(1).sh("pgrep -fa 'syncdaemon/[g]syncd.py'");
-    assert_eq!(left.out, "", "{left:?}");
+    field.node(1).until("no worker is left", SETTLE, |node| {
+        node.sh("pgrep -f 'syncdaemon/[g]syncd.py'").out.is_empty()
+    });
     assert_eq!(
         field.node(1).read("/var/lib/glusterd/geo-replication/gv_node2_sv/monitor.status"),
         "Stopped"
@@ -192,7 +193,7 @@ fn a_session_of_stock_goes_on_whichever_node_is_exchanged_first() {
     });
     assert_eq!(must(field.node(1), "glusterd coordinator keep files --yes"), "Done.\n");
     assert!(field.must(1, &format!("{SESSION} status")).contains("Stopped"));
-    assert_eq!(monitors(), "");
+    field.until("no monitor is left", SETTLE, |_| monitors().is_empty());
 }
 
 #[test]

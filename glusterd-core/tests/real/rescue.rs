@@ -133,6 +133,11 @@ fn wiped(pool: &Pool) {
     connected(pool, &[1, 2, 3]);
     mark(pool, 3, "three");
     sees(pool, &[1, 2, 3], "three");
+    // With two masters, the loss of this one would be the loss of the quorum.
+    let status = "ln -s /srv/1/gd.sock /run/glusterd.socket; glusterd coordinator status --json; rm /run/glusterd.socket";
+    pool.until("three masters", |pool| {
+        pool.0.sh(status).out.matches("\"answers\": true").count() >= 3
+    });
     let uuid = pool.0.sh("sed -n s/^UUID=//p /srv/3/glusterd/glusterd.info").out;
     pool.kill(3);
     assert_eq!(pool.0.sh("rm -rf /srv/3/glusterd; mkdir /srv/3/glusterd").exit, 0);

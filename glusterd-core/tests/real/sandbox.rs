@@ -274,6 +274,15 @@ impl Sandbox {
         PathBuf::from(format!("/proc/{}/root{inside}", self.init))
     }
 
+    /// Copies what is in a folder, with owners and times, into one of `other`. Files of a running daemon can vanish under `cp`, which
+    /// is repeated then.
+    pub fn copy_folder(&self, from: &str, other: &Sandbox, to: &str) {
+        self.until(&format!("{from} is copied"), Duration::from_secs(20), |_| {
+            let mut copy = Command::new("cp");
+            copy.arg("-aT").arg(self.path(from)).arg(other.path(to)).status().unwrap().success()
+        });
+    }
+
     /// Its network, for whoever wants to go into it.
     pub fn network(&self) -> PathBuf {
         PathBuf::from(format!("/proc/{}/ns/net", self.init))

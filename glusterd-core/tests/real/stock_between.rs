@@ -422,7 +422,7 @@ fn a_backup_that_no_daemon_has_changed_is_written_anew() {
     field.must(1, "volume start a");
     field.agree(&NODES).unwrap();
     let node = field.node(3);
-    assert_eq!(node.sh("cp -a /var/lib/glusterd/vols /run/backup").exit, 0);
+    node.copy_folder("/var/lib/glusterd/vols", node, "/run/backup");
     field.must(1, "volume stop a");
     (0..3).for_each(|n| drop(field.must(1, &format!("volume set a user.mark {n}"))));
     // The first copies are known by their state. The last one is known by its times: a former build, or another node, has written it.
@@ -452,7 +452,7 @@ fn one_nodes_backup_takes_no_volume_from_the_pool() {
         field.must(1, &format!("volume create {name} replica 3 {}", on_each_node(path)));
         field.must(1, &format!("volume start {name}"));
         field.agree(&NODES).unwrap();
-        assert_eq!(node.sh(&format!("cp -a /var/lib/glusterd/vols /run/{backup}")).exit, 0);
+        node.copy_folder("/var/lib/glusterd/vols", node, &format!("/run/{backup}"));
     };
     make("other", "/srv/b/other", "without");
     make("a", "/srv/b/former", "former");

@@ -326,7 +326,7 @@ fn a_backup_of_the_files_changes_no_snapshot() {
     for name in ["nightly", "deleted"] {
         create(name);
     }
-    must(&machine, "cp -a /var/lib/glusterd/snaps /run/backup");
+    machine.copy_folder("/var/lib/glusterd/snaps", &machine, "/run/backup");
     machine.must("snapshot delete all");
     for name in ["nightly", "later"] {
         create(name);
