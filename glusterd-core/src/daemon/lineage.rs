@@ -166,7 +166,8 @@ impl Lineage {
         }
     }
 
-    async fn note(&self, store: &Store) {
+    /// Writes down which service and which generation of the configuration the node goes by. Failures are logged.
+    pub async fn note(&self, store: &Store) {
         let place = *store.membership().borrow();
         let written = match generation(&**store.coordinator(), place.pool).await {
             Ok(there) => {

@@ -121,16 +121,19 @@ impl Takeover {
             }
             tokio::time::sleep(RETRY).await;
         }
-        // In this order, since `coordinator keep` says that it is done when the question has gone.
+        // Before any change is taken: the next start has to know which service has it.
+        if !self.store.is_set_back() {
+            self.lineage.note(&self.store).await;
+        }
         self.store.set_readiness(Readiness::Ready);
-        self.decisions.settled().await;
         let forget_votes = async {
             let Some(bootstrap) = &self.bootstrap else { return };
             // Also one that was given before a restart.
             bootstrap.bootstrap_state.vote.forget().await;
             bootstrap.bootstrap_state.vote.forget_in_each_pool(&self.store).await;
         };
-        tokio::join!(forget_votes, self.lineage.follow(&self.store));
+        // The question goes only now, since `coordinator keep` says that it is done then.
+        tokio::join!(self.decisions.settled(), forget_votes, self.lineage.follow(&self.store));
     }
 
     async fn attempt(&self, searching: &Notify, earlier: &mut EarlierAttempts) -> Result<Attempt> {
