@@ -33,7 +33,9 @@ impl Takeover {
             return Ok(Some(Attempt::Again));
         }
         if !has_rejoined && let Some(why) = self.begun_elsewhere(versioned).await {
-            return Ok(Some(self.held(why)));
+            // A member may have come into this store while it was asked.
+            let has_news = self.store.followed().borrow().view.peers != versioned.view.peers;
+            return Ok(Some(if has_news { Attempt::Again } else { self.held(why) }));
         }
         // An answer here would be for the pool in which the node was alone before.
         if versioned.pool != self.identity.pool && self.lineage.is_set_back(&self.store).await? {
