@@ -135,9 +135,8 @@ fn bricks_come_back_whose_process_crashes_when_another_one_leaves_it() {
     let is_online =
         |node| super::unreadable::is_online(field.node(node), &format!("v node{node}:/srv/b/v"));
     field.must(1, "volume stop other");
-    for (node, signal) in [(2, "KILL"), (3, "SEGV")] {
-        assert_eq!(field.node(node).sh(&format!("pkill -{signal} -x glusterfsd")).exit, 0);
-    }
+    assert_eq!(field.node(2).sh("pkill -KILL -x glusterfsd").exit, 0);
+    field.node(3).crash("^/usr/sbin/glusterfsd ");
     field.until("the crash is seen", SETTLE, |field| {
         field.node(3).sh("grep -q 'brick died' /var/log/glusterfs/glusterd.log").exit == 0
     });

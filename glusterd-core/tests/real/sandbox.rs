@@ -283,6 +283,14 @@ impl Sandbox {
         });
     }
 
+    /// Makes the processes crash whose command lines match `pattern`. They write no core file, which would lie outside of the sandbox.
+    pub fn crash(&self, pattern: &str) {
+        let done = self.sh(&format!(
+            "pgrep -f '{pattern}' | xargs -n1 prlimit --core=0 --pid && pkill -SEGV -f '{pattern}'"
+        ));
+        assert_eq!(done.exit, 0, "{done:?}");
+    }
+
     /// Its network, for whoever wants to go into it.
     pub fn network(&self) -> PathBuf {
         PathBuf::from(format!("/proc/{}/ns/net", self.init))

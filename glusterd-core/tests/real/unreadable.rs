@@ -89,7 +89,7 @@ fn a_self_heal_daemon_that_crashes_is_started_again() {
     let (writer, node) = (Writer::begin(&field.client), field.node(3));
     let healer = || node.sh("pgrep -f 'process-name glustersh[d]'").out;
     let crashed = healer();
-    must(node, &format!("kill -SEGV {crashed}"));
+    node.crash("process-name glustersh[d]");
     node.until("another one heals both volumes", SETTLE, |node| {
         let now = healer();
         ![&*crashed, ""].contains(&&*now)
