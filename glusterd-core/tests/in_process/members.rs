@@ -125,7 +125,10 @@ fn a_daemon_that_has_just_started_shows_its_running_brick_as_online() {
         pool.settle();
         pool.kill(0);
         pool.start(0);
+        let begun = Instant::now();
         let status = done(pool.begin(0, STATUS, &[("volname", "v"), ("cmd", "256")]));
+        // The daemon waits no longer for its brick.
+        assert!(begun.elapsed() < Duration::from_secs(3), "not within 3s: the status");
         assert_eq!(status.int::<u32>("brick0.status"), Some(1), "start {round}");
     }
 }
