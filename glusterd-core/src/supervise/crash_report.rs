@@ -26,3 +26,25 @@ pub(super) async fn has_crashed(host: &dyn Host, log: &str) -> bool {
         .next()
         .is_some_and(|last| last.contains(CRASH_LINE))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::fake::FakeHost;
+
+    #[tokio::test]
+    async fn only_a_report_of_the_last_process_counts() {
+        let (host, work) = (FakeHost::new(1), "x\n".repeat(20_000));
+        assert!(!has_crashed(&host, "/log").await, "there is no log");
+        let report = "pending frames:\nsignal received: 11\ntime of crash:\n";
+        for (what, log, want) in [
+            ("a crash", format!("{STARTS}\n{report}"), true),
+            ("one after long work", format!("{STARTS}\n{work}{report}"), true),
+            ("a kill", format!("{STARTS}\n{work}"), false),
+            ("a kill after a crash", format!("{STARTS}\n{report}{STARTS}\n"), false),
+        ] {
+            host.write("/log", log.as_bytes()).await.unwrap();
+            assert_eq!(has_crashed(&host, "/log").await, want, "{what}");
+        }
+    }
+}

@@ -80,7 +80,7 @@ fn a_self_heal_daemon_that_hangs_is_replaced_when_a_volume_starts() {
     writer.end(&field.client);
 }
 
-/// One that somebody has killed stays down, also where the log still has the report of an earlier crash.
+/// One that somebody has killed afterwards stays down.
 #[test]
 fn a_self_heal_daemon_that_crashes_is_started_again() {
     let field = with_mounted_copies();
