@@ -193,7 +193,7 @@ fn as_removed(act: impl AsyncFnOnce(&Life<'_>, Arc<FakeOwnStore>)) {
     world.own_store = Some(own.clone());
     world.live(&Fuse::new(), async |life| {
         own.was_removed.store(true, Ordering::SeqCst);
-        act(life, own).await;
+        tokio::time::timeout(MINUTE, act(life, own)).await.expect("the node settles");
     });
 }
 
