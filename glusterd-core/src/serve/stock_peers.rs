@@ -110,6 +110,10 @@ impl Program for StockPeers {
                     if let Some(at) = self.address_of(&view, connection, node).await {
                         self.store.stock_members.connected(connection.id().0, node, at);
                     }
+                    // A caller can hang up before its call is served, and `disconnected` has found nothing to remove then.
+                    if connection.is_closed() {
+                        self.disconnected(connection);
+                    }
                 } else if call == MgmtHandshakeProc::VERSIONS {
                     let from = connection.peer().to_string();
                     self.host.tell_operators(&OperatorEvent::PeerRejected(from));

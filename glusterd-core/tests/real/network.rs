@@ -671,3 +671,30 @@ while True:
         field.start(1);
     });
 }
+
+/// Stock's daemon does so when it is stopped while it connects, and any user of a member can.
+#[test]
+fn a_greeting_of_a_caller_that_has_gone_does_not_keep_a_dead_node_from_being_replaced() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 2 node{1,2}:/srv/b/v force");
+    field.must(1, "volume start v");
+    must(
+        field.node(2),
+        "
+uuid = open('/var/lib/glusterd/glusterd.info').read().split('UUID=')[1].split()[0]
+greeting = (1239873, 1), 1, text(pairs(peer_id=uuid))
+assert call('node1', *greeting)[:4] == number(0)
+for _ in range(50):
+    to = connect('node1')
+    # The call and the end arrive together.
+    to.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+    to.sendall(record(*greeting))
+    to.close()
+    time.sleep(0.01)
+",
+    );
+    field.node(2).end("TERM");
+    field.node(2).sh("pkill -KILL gluster");
+    field.until("node2 is missed", SETTLE, |field| field.connected(1) == 1);
+    field.must(1, "volume replace-brick v node2:/srv/b/v node3:/srv/b/v commit force");
+}
