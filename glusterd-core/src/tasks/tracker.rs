@@ -102,7 +102,7 @@ impl TaskTracker {
         let (mut views, mut changes) = (self.store.subscribe(), self.supervisor.changes());
         loop {
             self.look();
-            let again = self.activate().await;
+            let again = self.activate(&reports).await;
             let later = async {
                 match again {
                     Some(at) => tokio::time::sleep_until(at).await,
@@ -258,8 +258,8 @@ impl TaskTracker {
         }
     }
 
-    /// Writes what is due. When to look again, if not woken before.
-    async fn activate(&mut self) -> Option<Instant> {
+    /// Writes what is due. When to look again, if not woken before. `unheard`: reports that wait.
+    async fn activate(&mut self, unheard: &mpsc::Receiver<Dict>) -> Option<Instant> {
         let versioned = self.store.versioned_view();
         if versioned.view.freshness == Freshness::Stale {
             return None;
@@ -268,6 +268,10 @@ impl TaskTracker {
         self.resume(&versioned.view).await;
         self.interrupt(&versioned.view).await;
         self.recall(versioned.view.me).await;
+        // A process whose report waits would pass for one that has ended without a word.
+        if !unheard.is_empty() {
+            return Some(Instant::now());
+        }
         let edits: Vec<Edit> = due(&versioned.view, |volume| self.seen(volume));
         let Some(some) = edits.chunks(EDITS_MAX).next() else { return self.next_look(begun) };
         match self.store.commit(&versioned, some).await {

@@ -199,6 +199,50 @@ fn a_removal_ends_once() {
     }
 }
 
+/// The daemon stands still, as in a slow commit, for longer than it waits for the last report of a process that has ended.
+#[test]
+fn tasks_that_end_together_are_all_heard() {
+    let world = World::new(1);
+    world.prepare(&[PLAIN, START]);
+    world.live(&Fuse::new(), async |life| {
+        life.run(REBALANCE).await.unwrap();
+        let mut create = PLAIN.pairs.to_vec();
+        create.retain(|(key, _)| !["volname", "bricks", "volume-id"].contains(key));
+        let id = ("volume-id", "00000000-0000-4000-8000-000000000077");
+        create.extend([("volname", "w"), ("bricks", " h:/bricks/c h:/bricks/d "), id]);
+        life.ask(PLAIN.procedure, &create).await.unwrap();
+        life.ask(START.procedure, &[("volname", "w"), ("flags", "0")]).await.unwrap();
+        life.ask(REBALANCE.procedure, &[("volname", "w"), ("rebalance-command", "1")])
+            .await
+            .unwrap();
+        life.settle().await;
+
+        let volumes = ["v", "w"];
+        volumes.iter().flat_map(|it| world.rebalances(it)).for_each(|it| world.host.kill(it));
+        let until = async |is_so: &dyn Fn() -> bool| {
+            let wait = async {
+                while !is_so() {
+                    tokio::time::sleep(Duration::from_millis(1)).await;
+                }
+            };
+            tokio::time::timeout(PATIENCE, wait).await.unwrap();
+        };
+        until(&|| life.parts.supervisor.rebalances().iter().all(|(_, it)| it.process.is_none()))
+            .await;
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        for volume in volumes {
+            let mut report = Dict::new();
+            report.set_str("volname", format!("rebalance/{volume}"));
+            report.set_int("status", DefragStatus::Complete.code());
+            life.parts.specs.rebalance_report(report);
+        }
+        std::thread::sleep(Duration::from_millis(2100));
+        let task = |name| life.view().volume(name).and_then(|it| it.task.clone()).unwrap();
+        until(&|| volumes.iter().all(|name| !task(name).is_running())).await;
+        assert_eq!(volumes.map(|name| task(name).status), [DefragStatus::Complete; 2]);
+    });
+}
+
 /// The process copies a large file, whose target may be the brick that is to leave.
 #[test]
 fn no_removal_begins_while_a_stopped_task_still_moves_files() {
