@@ -142,6 +142,8 @@ fn an_empty_copy_does_not_serve_alone() {
     let field = filled("node{1,2}:/srv/b/v");
     assert_eq!(field.client.sh("umount /mnt/m").exit, 0);
     field.must(1, "volume set v cluster.self-heal-daemon off");
+    // With it a mount writes the root's times at once, at which GlusterFS's client can crash. That would pass for a refusal.
+    field.must(1, "volume set v features.ctime off");
     field.must(1, "volume replace-brick v node2:/srv/b/v node3:/srv/b/v commit force");
     field.node(1).sh("kill -KILL $(cat /run/gluster/vols/v/*-v.pid)");
     for access in ["ls /mnt/m", "echo new > /mnt/m/new"] {
