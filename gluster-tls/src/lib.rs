@@ -27,6 +27,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 use trust::Trust;
 
+pub use revoked::{ListPeriod, list_periods};
 pub use verifier::{PROVIDER, PeerCheck, client_config, server_config};
 pub use web::{WebTls, valid_until};
 

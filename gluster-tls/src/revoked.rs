@@ -9,7 +9,7 @@ use crate::{TlsError, certificate, read, unusable};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use rustls::{CertificateError, Error};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
@@ -27,6 +27,43 @@ pub fn lists_in(folder: &Path) -> Vec<PathBuf> {
     let mut lists: Vec<PathBuf> = entries.map(|entry| entry.path()).filter(is_list).collect();
     lists.sort();
     lists
+}
+
+/// For how long an authority's list of revoked certificates is valid. OpenSSL refuses all certificates of that authority afterwards.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListPeriod {
+    /// Its name, as `CN=x, O=y`.
+    pub authority: String,
+    /// In seconds since 1970.
+    pub from: i64,
+    /// In seconds since 1970; `i64::MAX` if the list names no end.
+    pub until: i64,
+}
+
+/// Of the list that lasts longest, for each authority in `bundle` that has one in `files` or in `bundle` itself. All are in PEM. Signatures are not looked at.
+/// `None`: one of the lists or certificates cannot be parsed here, and OpenSSL may be able to.
+pub fn list_periods(files: &[Vec<u8>], bundle: &[u8]) -> Option<Vec<ListPeriod>> {
+    if String::from_utf8_lossy(bundle).contains("TRUSTED CERTIFICATE") {
+        return None;
+    }
+    let mut trusted = BTreeSet::new();
+    for der in CertificateDer::pem_slice_iter(bundle) {
+        trusted.insert(certificate::read(&der.ok()?).ok()?.subject().to_string());
+    }
+    let mut longest: BTreeMap<String, ListPeriod> = BTreeMap::new();
+    let files = files.iter().map(Vec::as_slice).chain([bundle]);
+    for der in files.flat_map(CertificateRevocationListDer::pem_slice_iter) {
+        let der = der.ok()?;
+        let (_, list) = CertificateRevocationList::from_der(&der).ok()?;
+        let authority = list.issuer().to_string();
+        let from = list.last_update().timestamp();
+        let until = list.next_update().map_or(i64::MAX, |it| it.timestamp());
+        let is_longer = longest.get(&authority).is_none_or(|known| known.until < until);
+        if is_longer && trusted.contains(&authority) {
+            longest.insert(authority.clone(), ListPeriod { authority, from, until });
+        }
+    }
+    (!trusted.is_empty()).then(|| longest.into_values().collect())
 }
 
 impl Revoked {

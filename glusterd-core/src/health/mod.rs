@@ -2,6 +2,7 @@
 //!
 //! Looks and judges; puts nothing right. Nobody who serves data waits for anything here.
 
+mod certificates;
 mod clients;
 mod finding;
 mod follow;

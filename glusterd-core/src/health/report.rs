@@ -3,6 +3,7 @@
 //!
 //! Pure. Fields and variants are added, never renamed: nodes of other builds read them.
 
+use super::certificates::EndingList;
 use super::clients::{ClientRange, ClientRanges};
 use super::mounts::DisconnectedMount;
 use super::sampler::NodeSample;
@@ -126,6 +127,7 @@ pub enum Symptom {
         file: String,
         days: i64,
     },
+    RevocationListEnds(EndingList),
     /// `secondary`: the volume at the other site.
     ReplicationTrouble {
         volume: String,
@@ -231,7 +233,9 @@ pub fn report(own: OwnState<'_>) -> NodeReport {
             symptoms.push(Symptom::HealGrows { volume, brick });
         }
     }
-    let ending = own.sample.certificates.iter().filter(|(_, days)| *days < CERTIFICATE_DAYS);
+    symptoms.extend(own.sample.certificates.lists.iter().cloned().map(Symptom::RevocationListEnds));
+    let ending =
+        own.sample.certificates.days_left.iter().filter(|(_, days)| *days < CERTIFICATE_DAYS);
     symptoms.extend(
         ending.map(|(file, days)| Symptom::CertificateEnds { file: file.clone(), days: *days }),
     );
@@ -351,7 +355,9 @@ mod tests {
     fn symptoms(dead: &[DeadProcess], usage: BrickUsage) -> Vec<Symptom> {
         let view = view(vec![volume("v", &["/a", "/b"])]);
         let bricks = [(key("/a"), usage)].into_iter().collect();
-        let certificates = vec![("/c".to_owned(), 40), ("/d".to_owned(), 20)];
+        let days_left = vec![("/c".to_owned(), 40), ("/d".to_owned(), 20)];
+        let certificates =
+            crate::health::certificates::CertificateEnds { days_left, lists: vec![] };
         let sample = NodeSample { bricks, certificates, ..NodeSample::default() };
         let range = ClientRange { least: 1, most: 2 };
         let clients = [(key("/b"), range)].into_iter().collect();

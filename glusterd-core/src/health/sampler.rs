@@ -3,6 +3,7 @@
 //!
 //! A disk that does not answer holds up its own bricks alone: they are asked again once it has.
 
+use super::certificates::{CertificateEnds, certificate_ends};
 use super::mounts::{DisconnectedMount, MountWatch, disconnected};
 use super::stalls::{BrickCheck, StallWatch};
 use super::trend::Trends;
@@ -36,9 +37,6 @@ const TO_HEAL_MAX: usize = 100_000;
 const WORKDIR_BYTES_MIN: u64 = 1 << 20;
 const WORKDIR_INODES_MIN: u64 = 20;
 
-const CERTIFICATE_BYTES_MAX: u64 = 1 << 20;
-const DAY_S: i64 = 24 * 60 * 60;
-
 /// What was seen last.
 #[derive(Clone, Debug, Default)]
 pub struct NodeSample {
@@ -66,8 +64,7 @@ pub struct NodeSample {
     pub disconnected_mounts: Vec<DisconnectedMount>,
     /// Started volumes with bricks here whose thin arbiter takes no connection, each with its `HOST:PORT`.
     pub thin_arbiters_away: Vec<(String, String)>,
-    /// Certificates that are in use, and for how many days they are valid yet.
-    pub certificates: Vec<(String, i64)>,
+    pub certificates: CertificateEnds,
     /// Why nothing can be written in the working directory, as the end of a sentence about its disk.
     pub workdir_trouble: Option<String>,
 }
@@ -85,7 +82,7 @@ pub struct Sampler {
     store: Arc<Store>,
     host: Arc<dyn Host>,
     supervisor: Arc<Supervisor>,
-    /// Files of certificates.
+    /// Files of the daemon's own certificates.
     certificates: Vec<String>,
     trends: Arc<Trends>,
     note_reads: DiskReads,
@@ -144,7 +141,7 @@ impl Sampler {
             let own: BTreeSet<BrickKey> = own_bricks(&view).collect();
             self.trends.note(self.host.unix_time_s(), &bricks, |key| own.contains(key));
             let processes = self.processes(&view).await;
-            let certificates = self.certificates().await;
+            let certificates = self.certificates(&view).await;
             let growing =
                 bricks.iter().filter(|(key, now)| self.trends.heal_grows(key, now.to_heal));
             let heal_grows = growing.map(|(key, _)| key.clone()).collect();
@@ -339,15 +336,11 @@ impl Sampler {
         away
     }
 
-    async fn certificates(&self) -> Vec<(String, i64)> {
-        let now = self.host.unix_time_s().cast_signed();
-        let mut found = Vec::new();
-        for path in &self.certificates {
-            let Ok(bytes) = self.host.read(path, CERTIFICATE_BYTES_MAX).await else { continue };
-            let end = gluster_tls::valid_until(&bytes);
-            found.extend(end.map(|end| (path.clone(), (end - now).div_euclid(DAY_S))));
-        }
-        found
+    /// Options can name files on a disk that does not answer. What was seen last counts meanwhile.
+    async fn certificates(&self, view: &Arc<View>) -> CertificateEnds {
+        let read = certificate_ends(self.host.clone(), view.clone(), self.certificates.clone());
+        let found = self.note_reads.within("certificates".into(), ANSWER_TIMEOUT, read).await;
+        found.unwrap_or_else(|| self.latest().certificates.clone())
     }
 
     fn services<'a>(&'a self, view: &'a View) -> impl Iterator<Item = Running> + 'a {

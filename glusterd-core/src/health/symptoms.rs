@@ -2,6 +2,7 @@
 //!
 //! Pure.
 
+use super::certificates::EndingList;
 use super::finding::{Finding, HEAL_WAITS, Severity, finding, of_volume};
 use super::mounts::DisconnectedMount;
 use super::report::Symptom;
@@ -46,6 +47,7 @@ pub(super) fn of_symptom(node: &str, symptom: &Symptom) -> Option<Finding> {
         Symptom::Corrupted { volume, brick, files } => files_corrupted(node, volume, brick, *files),
         Symptom::HealGrows { volume, brick } => heal_grows(node, volume, brick),
         Symptom::CertificateEnds { file, days } => certificate_ends(node, file, *days),
+        Symptom::RevocationListEnds(list) => revocation_list_ends(node, list),
         Symptom::ReplicationTrouble { volume, secondary, why, remedy } => {
             let reason =
                 format!("{node} does not replicate {volume} to {secondary} as it should: {why}");
@@ -327,4 +329,23 @@ fn certificate_ends(node: &str, file: &str, days: i64) -> Finding {
     };
     let remedy = format!("Put a new certificate into {file} on {node}");
     finding("certificate-ends", severity, &format!("{file} on {node}"), reason, remedy)
+}
+
+fn revocation_list_ends(node: &str, list: &EndingList) -> Finding {
+    let EndingList { folders, authority, has_ended } = list;
+    let (severity, state) = match has_ended {
+        true => (Severity::Error, "has run out: bricks there refuse"),
+        false => (Severity::Warning, "runs out soon: bricks there will refuse"),
+    };
+    let reason = format!(
+        "The list of certificates that {authority} has revoked, in {folders} on {node}, {state} new connections with any certificate of that authority"
+    );
+    let remedy = format!("Put a new list into {folders} on {node}, and run 'openssl rehash' there");
+    finding(
+        "revocation-list-ends",
+        severity,
+        &format!("{authority} in {folders} on {node}"),
+        reason,
+        remedy,
+    )
 }

@@ -34,6 +34,7 @@ mod quarantine;
 mod real;
 mod real_brick_files;
 mod release;
+mod revocation_lists;
 mod snapshot;
 mod tcp_table;
 mod usage;
@@ -67,6 +68,7 @@ pub use release::{
     certificate_folder, certificate_folder_here, found_release, has_rdma, has_user_translator,
     installed_filters, installed_release, library_folder, release_here,
 };
+pub use revocation_lists::revocation_periods;
 pub use snapshot::{
     PlannedSnapshot, SnapshotDriver, SnapshotSpace, close_former_snapshot, driver_of, plan_snapshot,
 };

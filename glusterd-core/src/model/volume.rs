@@ -215,6 +215,16 @@ impl Volume {
         ["auth.allow", "auth.reject"].into_iter().any(is_set) || self.options.is_on("server.ssl")
     }
 
+    /// Whether its bricks or its clients use TLS.
+    pub fn is_encrypted(&self) -> bool {
+        self.options.is_on("server.ssl") || self.options.is_on("client.ssl")
+    }
+
+    /// The folders with lists of revoked certificates, separated by colons, as OpenSSL takes them.
+    pub fn revocation_folders(&self) -> Option<&str> {
+        self.options.value("ssl.crl-path").filter(|path| !path.eq_ignore_ascii_case("NULL"))
+    }
+
     pub fn local_bricks(&self, node: NodeId) -> impl Iterator<Item = (usize, &Brick)> {
         self.bricks.iter().enumerate().filter(move |(_, brick)| brick.node == node)
     }

@@ -142,7 +142,7 @@ fn a_login_opens_no_volume_that_names_its_certificates() {
 fn a_brick_that_runs_without_the_encryption_of_its_options_is_named() {
     let machine = Sandbox::started(Kind::Ours);
     let certificates = CERTIFICATES.replace("touch /var/lib/glusterd/secure-access", "");
-    must(&machine, &format!("{FOLDER}; {certificates}"));
+    must(&machine, &format!("{FOLDER}; {}", certificates.replace("-days 2", "-days 90")));
     machine.must("volume create v node1:/srv/b/v force");
     machine.must("volume start v");
     machine.must("volume set v server.ssl on");
