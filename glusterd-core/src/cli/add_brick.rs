@@ -2,6 +2,7 @@
 //!
 //! Facts: glusterd-brick-ops.c:33-120, 126-470, 965-1340 (v10.3).
 
+use super::brick_needs::check_needs_of_new;
 use super::bricks::{PlacedBrick, WantedBricks, overridden, parse_bricks};
 use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus};
 use super::compression::refuse_compression;
@@ -285,6 +286,7 @@ impl Operation for AddBrick {
             refuse_open_files(cx, volume).await?;
         }
         let placed = wanted.place(cx, &found).await?;
+        check_needs_of_new(cx, volume, &placed).await?;
         refuse_left_links(&placed)?;
         refuse_reordered_fragments(&layout, &placed)?;
         let after = self.after(volume, layout, &placed, cx.view.op_version());

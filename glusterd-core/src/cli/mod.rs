@@ -6,6 +6,7 @@
 mod absent_daemons;
 mod add_brick;
 mod bitrot;
+mod brick_needs;
 mod brick_translators;
 mod bricks;
 mod client_work;
@@ -16,7 +17,6 @@ mod corrupted_files;
 mod create;
 mod delete;
 mod detach;
-mod encryption;
 mod exports;
 mod folder_attributes;
 mod former_bricks;

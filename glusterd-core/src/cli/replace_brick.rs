@@ -6,6 +6,7 @@
 //! Facts: glusterd-replace-brick.c:160-470, glusterd-reset-brick.c:30-370, glusterd-utils.c
 //! `glusterd_brick_op_prerequisites` (v10.3).
 
+use super::brick_needs::check_needs_of_new;
 use super::bricks::{PlacedBrick, WantedBricks};
 use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, handler_volume};
 use super::compression::refuse_compression;
@@ -265,6 +266,7 @@ impl ReplaceBrick {
             let text = format!("The file system of brick {} is not mounted. {why}", old.spec());
             return Err(Refusal::handler(text));
         }
+        check_needs_of_new(cx, volume, std::slice::from_ref(&placed)).await?;
         let after = self.after(volume, at, &placed);
         self.check_contents(&after, at, &placed)?;
         // It may wait, so it comes before the look at the bricks. Its way around would switch the checks for lost files off, so it refuses last.

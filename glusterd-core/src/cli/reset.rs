@@ -2,10 +2,10 @@
 //!
 //! Decided in `options`. Facts: glusterd-handler.c:2020; glusterd-hooks.c:215 (v10.3).
 
+use super::brick_needs::check_changed_needs;
 use super::brick_translators::refuse_other_translators;
 use super::common::{self, CommandArgs};
 use super::compression::check_compression;
-use super::encryption::check_encryption;
 use super::exports::{EXPORT_STAYS, change_exports, ended_exports};
 use super::graphs::VolumeGraphs;
 use super::rehashed_files::refuse_rehashed_files;
@@ -79,7 +79,7 @@ impl Operation for ResetVolume {
             refuse_rehashed_files(cx, &reset.change).await?;
         }
         check_former_bricks(cx, &reset.change).await?;
-        check_encryption(cx, &reset.change).await?;
+        check_changed_needs(cx, &reset.change).await?;
         check_shared_processes(cx, &reset.change).await?;
         // As in stock, a reset stands whatever NFS-Ganesha says; but the administrator hears of it.
         let refused = change_exports(cx, &reset.change).await.err();

@@ -2,9 +2,9 @@
 //!
 //! Facts: glusterd-volume-ops.c:1189-1385, 2306 (v10.3).
 
+use super::brick_needs::check_needs;
 use super::common::{self, CommandArgs, PRE_VALIDATION, all_done, holders};
 use super::compression::refuse_compressed_writes;
-use super::encryption::check_encryption_of;
 use crate::model::{Brick, Refusal, Status, Volume};
 use crate::ops::{Access, CheckStart, CommandHooks, Commit, Operation, PlanContext};
 use crate::rpc::Dict;
@@ -67,7 +67,7 @@ impl Operation for StartVolume {
         all_done(cx.view, checked, PRE_VALIDATION)?;
         if !self.force {
             refuse_compressed_writes(cx.view, volume)?;
-            check_encryption_of(cx, volume).await?;
+            check_needs(cx, volume).await?;
         }
         common::put_id(cx.view, &self.volume, reply);
         Ok(Some(self.commit(cx, volume)))

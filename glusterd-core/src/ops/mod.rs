@@ -41,6 +41,7 @@ mod node_machine;
 mod node_motion;
 mod node_mounts;
 mod node_names;
+mod node_needs;
 mod node_peers;
 mod node_quota;
 mod node_replication;

@@ -185,6 +185,8 @@ requests! {{
         ciphers: Option<String>,
         revoked: Option<String>,
     } -> ();
+    /// Make the folder for changelogs, as a brick does at its start.
+    MakeChangelogFolder: MakeChangelogFolder { path: String, } -> ();
     /// One step of what volumes or the pool have to do with NFS-Ganesha.
     Ganesha: StepGanesha { step: GaneshaStep, } -> ();
     /// Read a file of the working directory that all nodes are to have.

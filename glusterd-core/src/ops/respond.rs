@@ -103,6 +103,7 @@ impl LocalNode {
             NodeRequest::ClearSharedStorage => {
                 response(&ClearSharedStorage, self.clear_shared_storage().await)
             }
+            NodeRequest::MakeChangelogFolder(r) => response(r, self.make_changelog_folder(r).await),
             NodeRequest::CheckEncryption(r) => response(r, self.check_encryption(r).await),
             NodeRequest::Ganesha(r) => response(r, self.step_ganesha(&r.step).await),
             NodeRequest::ReadShared(r) => response(r, self.read_shared(&r.source).await),

@@ -2,7 +2,7 @@
 //! upstream's tests/ssl.rc makes them.
 
 use super::field::{Backend, Field, Plan};
-use super::former_bricks::must;
+use super::former_bricks::{must, refused};
 use super::operators::finds;
 use super::pool::{Pool, host};
 use super::sandbox::{Kind, Sandbox};
@@ -208,4 +208,82 @@ fn a_daemon_whose_certificate_is_revoked_is_not_called() {
     assert!(!field.node(2).read("/var/log/glusterfs/glusterd.log").contains("invited into"));
     give("glusterfs");
     field.must(1, "peer probe node2");
+}
+
+/// Clients that are connected go on, so that nobody would notice before the next reboot.
+#[test]
+fn the_end_of_a_volumes_certificate_and_of_its_revocation_list_is_named() {
+    let machine = Sandbox::started(Kind::Ours);
+    let certificates = CERTIFICATES.replace("touch /var/lib/glusterd/secure-access", "mkdir lists");
+    must(&machine, &format!("{FOLDER}; {}", certificates.replace("-days 2", "-days 20")));
+    let list = |period: &str| {
+        let settings = "[ca]\\ndefault_ca=own\\n[own]\\ndatabase=index\\ndefault_md=sha256\\n";
+        must(
+            &machine,
+            &format!(
+                "set -e; cd /run/ssl; touch index; printf '{settings}' > settings; \
+                 openssl ca -config settings -keyfile glusterfs.key -cert glusterfs.ca -gencrl {period} -out new; \
+                 mv new lists/crl.pem; openssl rehash lists"
+            ),
+        );
+    };
+    let (past, valid) =
+        ("-crl_lastupdate 20200101000000Z -crl_nextupdate 20200102000000Z", "-crldays 2");
+    let mounts = || {
+        machine.sh("mount -t glusterfs node1:/v /mnt/m && touch /mnt/m/f; made=$?; umount /mnt/m; exit $made").exit == 0
+    };
+    machine.must("volume create v node1:/srv/b/v force");
+    machine.must("volume set v server.ssl on client.ssl on");
+    machine.must("volume start v");
+    finds(&machine, &["certificate-ends"], 1);
+
+    list(past);
+    let set = "volume set v ssl.crl-path /run/ssl/lists";
+    let no = machine.gluster(set);
+    assert!(no.err.contains("would refuse every certificate"), "{no:?}");
+    list(valid);
+    for line in [set, "volume stop v", "volume start v"] {
+        machine.must(line);
+    }
+    assert!(mounts());
+
+    list(past);
+    assert!(!mounts());
+    finds(&machine, &["revocation-list-ends", "certificate-ends"], 2);
+    list(valid);
+    assert!(mounts());
+}
+
+/// Stock's daemon says success to each of these.
+#[test]
+fn no_brick_comes_to_a_node_that_lacks_what_the_options_name() {
+    let field = Field::pool(Plan::of(Backend::Local, 2), 2);
+    let certificates = CERTIFICATES.replace("touch /var/lib/glusterd/secure-access", "");
+    must(field.node(1), &format!("{FOLDER}; {certificates}"));
+    must(field.node(2), "touch /srv/changes");
+    for (volume, options, words) in [
+        ("v", "server.ssl on client.ssl on", "node2 could not encrypt"),
+        ("w", "changelog.changelog-dir /srv/changes", "node2 could not start"),
+    ] {
+        let brick = |node, name| format!("node{node}:/srv/b/{volume}{name}");
+        field.must(
+            1,
+            &format!("volume create {volume} replica 2 {} {} force", brick(1, 1), brick(1, 2)),
+        );
+        field.must(1, &format!("volume set {volume} {options}"));
+        field.must(1, &format!("volume start {volume}"));
+        refused(
+            &field,
+            &format!("volume add-brick {volume} {} {} force", brick(2, 3), brick(2, 4)),
+            words,
+        );
+        refused(
+            &field,
+            &format!("volume replace-brick {volume} {} {} commit force", brick(1, 2), brick(2, 2)),
+            words,
+        );
+    }
+    refused(&field, "volume set w changelog.changelog-dir /proc/changes", "cannot be made");
+    field.must(1, "volume set w changelog.changelog-dir /srv/other");
+    assert_eq!(field.node(1).sh("stat -c %a /srv/other").out, "700\n");
 }

@@ -15,6 +15,7 @@ mod tests;
 pub use status::ReplicationStatus;
 pub use status_row::StatusRow;
 
+use super::brick_needs::CHANGELOG_FOLDER;
 use super::common::{self, CommandArgs};
 use crate::model::{Brick, Refusal, ReplicationSession, SecondaryVolume, Volume, boolean};
 use crate::ops::{Operation, PlanContext};
@@ -208,7 +209,6 @@ pub fn refuse_unreadable_changelog(view: &View, change: &OptionChange) -> Result
 }
 
 const ENCODING: &str = "changelog.encoding";
-const CHANGELOG_FOLDER: &str = "changelog.changelog-dir";
 
 fn has_binary_changelog(volume: &Volume) -> bool {
     volume.options.value(ENCODING) == Some("binary")

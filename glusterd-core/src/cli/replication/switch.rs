@@ -2,6 +2,7 @@
 
 use super::{NamedSession, changed, known, put_workdir};
 use crate::cli::absent_daemons::first_without_daemon;
+use crate::cli::brick_needs::CHANGELOG_FOLDER;
 use crate::model::{NodeId, Refusal, ReplicationSession, ReplicationState, Volume, VolumeId};
 use crate::ops::{Access, Commit, FindRemoteVolume, Operation, PlanContext, ProbeSync};
 use crate::rpc::Dict;
@@ -62,6 +63,12 @@ impl SwitchSession {
         if state.is_active() && !self.force {
             return Err(Refusal::staged(format!(
                 "geo-replication session between {primary} & {secondary} already started"
+            )));
+        }
+        if volume.options.value(CHANGELOG_FOLDER).is_some() && !self.force {
+            return Err(Refusal::staged(format!(
+                "Workers look for former changelogs in .glusterfs/changelogs of each brick, and would miss deletions. First: gluster \
+                 volume reset {primary} {CHANGELOG_FOLDER}. If a link leads from there to that folder, use 'force'"
             )));
         }
         Ok(())

@@ -178,6 +178,20 @@ fn no_session_starts_beside_workers_that_may_hold_its_locks() {
 }
 
 #[test]
+fn no_session_starts_with_changelogs_outside_the_bricks() {
+    for (force, is_refused) in [("0", true), ("1", false)] {
+        let mut site = Site::new();
+        let session =
+            ReplicationSession { state: ReplicationState::Stopped, ..sample::session("node3::sv") };
+        let mut volume = Volume { sessions: vec![session], ..site.volume().clone() };
+        volume.options.set("changelog.changelog-dir", "/elsewhere");
+        Arc::make_mut(&mut site.view.volumes).insert(volume.name.clone(), volume.into());
+        let (ret, text) = site.ask(&[("type", "1"), ("force", force)]);
+        assert_eq!((ret != 0, text.contains("miss deletions")), (is_refused, is_refused), "{text}");
+    }
+}
+
+#[test]
 fn what_stock_says_of_others_besides() {
     let mut site = Site::new();
     let gone = "Geo-replication session between gv and node3::sv does not exist.";
