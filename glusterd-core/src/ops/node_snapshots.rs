@@ -121,14 +121,24 @@ impl LocalNode {
     ) -> Result<Vec<BrickSpace>, Refusal> {
         let view = self.store.view();
         let volume = view.any_volume(&asked.volume).ok_or_else(no_such_volume)?;
-        let space = async |(_, brick): (usize, &Brick)| {
-            let mount = brick.mount.as_ref()?;
-            let space = driver_of(&*self.host, mount).ok()?.space(&*self.host, mount).await;
-            let (group, used, size) = (space.group, space.used, space.size);
-            Some(BrickSpace { path: brick.path.clone(), group, used, size })
-        };
-        Ok(join_all(volume.local_bricks(view.me).map(space)).await.into_iter().flatten().collect())
+        let bricks = Vec::from_iter(volume.local_bricks(view.me).map(|(_, brick)| brick.clone()));
+        // A driver may mount something for its look and has to unmount it, also if the caller has hung up. With the turn such
+        // callers leave one look behind at most.
+        let (host, turn) = (self.host.clone(), self.snapshot_work.turns.take(&volume.id.0).await);
+        let look = tokio::spawn(async move {
+            let _turn = turn;
+            join_all(bricks.iter().map(|brick| space_of(&*host, brick))).await
+        });
+        let found = look.await.map_err(|error| Refusal::staged(error.to_string()))?;
+        Ok(found.into_iter().flatten().collect())
     }
+}
+
+async fn space_of(host: &dyn Host, brick: &Brick) -> Option<BrickSpace> {
+    let mount = brick.mount.as_ref()?;
+    let space = driver_of(host, mount).ok()?.space(host, mount).await;
+    let (group, used, size) = (space.group, space.used, space.size);
+    Some(BrickSpace { path: brick.path.clone(), group, used, size })
 }
 
 async fn take(host: &dyn Host, path: &str, copy: &Brick) -> Result<(), String> {

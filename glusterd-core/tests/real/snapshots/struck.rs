@@ -167,6 +167,28 @@ fn a_backup_does_not_make_a_snapshot_of_the_bricks_of_a_deleted_volume() {
     delete_last_copies(&machine, 3);
 }
 
+/// The driver for btrfs mounts something for a status. Each such mount would stay until the daemon's next start, and the kernel allows 100,000 in all. Any user of the node can ask.
+#[test]
+fn a_caller_that_hangs_up_leaves_no_mount_behind() {
+    let machine = machine();
+    machine.must("snapshot create s v no-timestamp");
+    machine.must("snapshot activate s");
+    machine.intercept(
+        "/bin/mount",
+        "subvolid=5",
+        "touch /run/asked; until [ -e /run/gone ]; do sleep 0.05; done",
+    );
+    must(
+        &machine,
+        "exec 3<> /dev/tcp/127.0.0.1/24010; printf 'GET /api/v1/snapshots/s/status HTTP/1.1\\r\\nHost: localhost\\r\\n\\r\\n' >&3
+         timeout 20 sh -c 'until [ -e /run/asked ]; do sleep 0.05; done' || exit; exec 3>&-; sleep 1; touch /run/gone",
+    );
+    machine.must("snapshot status s");
+    machine.until("the folders of mounts are gone", SETTLE, |it| {
+        must(it, "ls -A /run/gluster/btrfs").out.is_empty()
+    });
+}
+
 /// The backup says that the clone's bricks are being made, so they count as left over by a command that has died.
 #[test]
 fn a_backup_from_the_making_of_a_clone_does_not_delete_its_files_with_it() {
