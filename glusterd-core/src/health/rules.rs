@@ -508,7 +508,7 @@ mod tests {
         let mut pool = view(vec![volume("v", &["/a"])]);
         let (id, bricks) = (uuid::Uuid::from_u128(1), vec![Brick::new(ME, "h", "/old")]);
         let left_by = Some(crate::supervise::sample::name("v"));
-        let left = UnownedBricks { id, maker: None, left_by, bricks };
+        let left = UnownedBricks { left_by, ..UnownedBricks::new(id, bricks) };
         std::sync::Arc::make_mut(&mut pool.unowned).insert(id, left.clone().into());
         check(&pool, &[], &[("brick-unused", "h:/old")]);
         // Somebody has put it back.

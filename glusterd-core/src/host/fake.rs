@@ -51,7 +51,8 @@ impl FakeHost {
         let fs = MemFs::default();
         fs.put("/bricks", MemNode { dev: 2, ..MemNode::default() });
         fs.put("/tmp", MemNode::default());
-        let state = FakeState { last_pid: 1000, chance: seed, ..FakeState::default() };
+        let files = [("/proc/self/mountinfo".to_owned(), Vec::new())].into();
+        let state = FakeState { last_pid: 1000, chance: seed, files, ..FakeState::default() };
         FakeHost {
             dirs: Dirs::default(),
             snapshots: MemSnapshots::of(fs.clone()),

@@ -61,6 +61,7 @@ pub use hooks::{
     EVENTS as HOOK_EVENTS, GSYNC_CREATE, HookQueue, HookRun, NODE_ARGUMENT, Phase, has_scripts,
 };
 pub use mount_broker::MountBroker;
+pub use mount_table::PlaceOnDevice;
 pub use port_reservation::{foreign_listeners, listen_tcp, reserve_port};
 pub use process::{Command, Exit, Process, ProcessRef, Signal};
 pub use real::RealHost;
@@ -70,7 +71,8 @@ pub use release::{
 };
 pub use revocation_lists::revocation_periods;
 pub use snapshot::{
-    PlannedSnapshot, SnapshotDriver, SnapshotSpace, close_former_snapshot, driver_of, plan_snapshot,
+    PlannedSnapshot, SnapshotDriver, SnapshotSpace, close_former_snapshot, driver_of,
+    plan_snapshot, snapshot_under,
 };
 pub use tcp_table::tcp_sockets;
 pub use usage::{BrickUsage, ProcessUsage};

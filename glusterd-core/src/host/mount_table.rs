@@ -1,7 +1,7 @@
 //! The machine's mount table.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// One line of the mount table.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,6 +60,36 @@ pub(super) fn also_shown_below(info: &str, path: &str, top: &str) -> Option<Stri
             && inside.starts_with(folder)
     });
     found.map(|(.., at)| at.clone())
+}
+
+/// A place as its file system knows it, wherever that is mounted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlaceOnDevice {
+    pub device: String,
+    /// From the top of the file system, with a leading slash.
+    pub path: PathBuf,
+}
+
+/// The mounts of `/proc/self/mountinfo`, each with the folder on which it is.
+pub(super) fn mounted_places(info: &str) -> Vec<(String, PlaceOnDevice)> {
+    let mount = |line: &str| {
+        let (of_mount, of_file_system) = line.split_once(" - ")?;
+        let mut words = of_mount.split(' ').skip(3).map(unescape);
+        let (path, at) = (words.next()?.into(), words.next()?);
+        Some((at, PlaceOnDevice { device: unescape(of_file_system.split(' ').nth(1)?), path }))
+    };
+    info.lines().filter_map(mount).collect()
+}
+
+/// `path` has no symbolic links.
+pub(super) fn place_on_device(
+    mounts: &[(String, PlaceOnDevice)],
+    path: &str,
+) -> Option<PlaceOnDevice> {
+    let over = mounts.iter().filter(|(at, _)| Path::new(path).starts_with(at));
+    let (at, shown) = over.max_by_key(|(at, _)| at.len())?;
+    let path = shown.path.join(Path::new(path).strip_prefix(at).ok()?);
+    Some(PlaceOnDevice { device: shown.device.clone(), path })
 }
 
 pub(super) fn lines(table: &str) -> impl Iterator<Item = MountLine> {

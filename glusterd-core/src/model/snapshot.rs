@@ -61,10 +61,19 @@ pub struct UnownedBricks {
     /// The volume that was deleted, or has other bricks or fewer now: they stay until an administrator deletes them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left_by: Option<VolumeName>,
+    /// An administrator has given up a volume's files on them, by `snapshot restore` or `brick delete`. Else a node keeps those that
+    /// it knows as a volume's: a former state of the pool can list them as a snapshot's, or as being made.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub discards_files: bool,
     pub bricks: Vec<Brick>,
 }
 
 impl UnownedBricks {
+    /// Bricks that are to be removed.
+    pub fn new(id: Uuid, bricks: Vec<Brick>) -> UnownedBricks {
+        UnownedBricks { id, maker: None, left_by: None, discards_files: false, bricks }
+    }
+
     pub fn are_to_go(&self) -> bool {
         self.maker.is_none() && self.left_by.is_none()
     }
@@ -89,7 +98,7 @@ mod tests {
     fn what_is_left_to_remove() {
         let node = |number| NodeId(Uuid::from_u128(number));
         let bricks = [1, 2, 1].map(|number| Brick::new(node(number), "h", "/b")).to_vec();
-        let all = UnownedBricks { id: Uuid::nil(), maker: None, left_by: None, bricks };
+        let all = UnownedBricks::new(Uuid::nil(), bricks);
         let left = all.without(node(1)).unwrap();
         assert!(!left.are_on(node(1)) && left.are_on(node(2)));
         assert_eq!(left.without(node(2)), None);

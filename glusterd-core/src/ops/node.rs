@@ -175,6 +175,7 @@ impl LocalNode {
                 by_mount_table: self.store.view().release.has_mount_table_checks(),
             };
             let mut place = self.host.check_brick(&brick).await.map_err(Refusal::staged)?;
+            self.refuse_place_on_snapshot(path, &place).await?;
             self.compare_with_own_copy(&asked.volume, path, &mut place).await?;
             checked.push(BrickPlace { is_host_in_doubt: in_doubt[host], ..place });
         }

@@ -7,8 +7,8 @@ use super::node::{LocalNode, no_such_volume};
 use super::request::{GetSnapshotSpace, HoldWrites, PlanSnapshot, TakeSnapshot};
 use super::response::{BrickSpace, NodeStatus, PlannedBrick};
 use super::snapshot_work::SnapshotWork;
-use crate::host::{Host, driver_of, plan_snapshot};
-use crate::model::{Brick, Refusal, Volume};
+use crate::host::{BrickPlace, Host, driver_of, plan_snapshot, snapshot_under};
+use crate::model::{Brick, Refusal, Volume, is_in_snapshot_mounts};
 use crate::store::View;
 use crate::supervise::{BarrierError, Supervisor};
 use futures_util::future::join_all;
@@ -113,6 +113,34 @@ impl LocalNode {
             }
         };
         join_all(own.map(finish)).await;
+    }
+
+    /// The file system of a snapshot, a clone or a restored volume is removed with that, also when the daemon has not mounted it.
+    /// `path`: as it was given. One that names the daemon's own mount is judged by the command, which knows whose brick it is.
+    pub(super) async fn refuse_place_on_snapshot(
+        &self,
+        path: &str,
+        place: &BrickPlace,
+    ) -> Result<(), Refusal> {
+        if is_in_snapshot_mounts(path) {
+            return Ok(());
+        }
+        let view = self.store.view();
+        let of_volumes =
+            view.volumes.values().chain(view.snapshot_volumes()).flat_map(|it| &it.bricks);
+        let bricks = of_volumes.chain(view.unowned.values().flat_map(|it| &it.bricks));
+        let own = Vec::from_iter(bricks.filter(|brick| brick.node == view.me));
+        match snapshot_under(&*self.host, &[&place.real_path], &own)
+            .await
+            .map_err(Refusal::staged)?
+        {
+            None => Ok(()),
+            Some((_, brick)) => Err(Refusal::staged(format!(
+                "{path} would lie on the file system of a snapshot, and be deleted with the brick {}. To use its files, copy them, or \
+                 take a snapshot of that file system by hand",
+                brick.spec()
+            ))),
+        }
     }
 
     pub(super) async fn snapshot_space(

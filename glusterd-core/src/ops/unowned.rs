@@ -6,7 +6,7 @@
 
 use super::node::LocalNode;
 use super::request::RemoveUnowned;
-use crate::model::{Brick, Refusal, UnownedBricks};
+use crate::model::{Brick, Refusal, UnownedBricks, VolumeName};
 use crate::store::records;
 use crate::store::{CommitError, Edit, Store, VersionedView, View};
 use coord_api::Revision;
@@ -21,6 +21,9 @@ const TRIES: usize = 50;
 const OWN_CHANGE: Duration = Duration::from_secs(5);
 /// A conflict that no view explains is tried again.
 const NEWER: Duration = Duration::from_millis(500);
+
+/// Bricks that were not removed, each with the volume whose files it has.
+type KeptBricks = Vec<(Brick, VolumeName)>;
 
 /// From being made to being nobody's.
 pub fn given_up(unowned: &UnownedBricks) -> [Edit; 2] {
@@ -54,8 +57,8 @@ impl LocalNode {
     pub(super) async fn remove_unowned(&self, asked: &RemoveUnowned) -> Result<(), Refusal> {
         drop(self.store.wait_for(Revision(asked.since), OWN_CHANGE).await);
         let turn = self.snapshot_work.turns.take(&asked.id).await;
-        self.remove_bricks(asked.id).await.map_err(Refusal::staged)?;
-        tokio::spawn(write_removed(self.store.clone(), asked.id, turn));
+        let kept = self.remove_bricks(asked.id).await.map_err(Refusal::staged)?;
+        tokio::spawn(write_removed(self.store.clone(), asked.id, kept, turn));
         Ok(())
     }
 
@@ -65,12 +68,12 @@ impl LocalNode {
     /// A text for the log.
     pub async fn clean_up(&self, id: Uuid) -> Result<(), String> {
         let turn = self.snapshot_work.turns.take(&id).await;
-        self.remove_bricks(id).await?;
-        write_removed(self.store.clone(), id, turn).await;
+        let kept = self.remove_bricks(id).await?;
+        write_removed(self.store.clone(), id, kept, turn).await;
         Ok(())
     }
 
-    async fn remove_bricks(&self, id: Uuid) -> Result<(), String> {
+    async fn remove_bricks(&self, id: Uuid) -> Result<KeptBricks, String> {
         let view = self.store.view();
         let unowned = view.unowned.get(&id).filter(|unowned| unowned.are_to_go());
         // A store that was set back may say so of bricks that this node serves.
@@ -90,21 +93,27 @@ impl LocalNode {
         }
         match unowned.filter(|unowned| unowned.are_on(view.me)) {
             Some(unowned) => self.supervisor.remove_bricks(&view, unowned).await,
-            None => Ok(()),
+            None => Ok(KeptBricks::new()),
         }
     }
 }
 
 /// `_turn`: nobody removes anything before it is written down.
-async fn write_removed(store: Arc<Store>, id: Uuid, _turn: OwnedMutexGuard<()>) {
+async fn write_removed(store: Arc<Store>, id: Uuid, kept: KeptBricks, _turn: OwnedMutexGuard<()>) {
+    let record = |(brick, volume)| {
+        let unused = UnownedBricks::new(Uuid::new_v4(), vec![brick]);
+        Edit::PutUnowned(UnownedBricks { left_by: Some(volume), ..unused })
+    };
+    let kept = Vec::from_iter(kept.into_iter().map(record));
     let removed = |versioned: &VersionedView| {
         let me = versioned.view.me;
         let is_removed = |unowned: &&Arc<UnownedBricks>| unowned.are_to_go() && unowned.are_on(me);
         let unowned = versioned.view.unowned.get(&id).filter(is_removed)?;
-        Some(vec![match unowned.without(me) {
+        let rest = match unowned.without(me) {
             Some(left) => Edit::PutUnowned(left),
             None => Edit::DeleteUnowned((**unowned).clone()),
-        }])
+        };
+        Some(Vec::from_iter(std::iter::once(rest).chain(kept.iter().cloned())))
     };
     if let Err(error) = write(&store, removed).await {
         tracing::warn!(%error, "that a snapshot's bricks are removed is not written down yet");

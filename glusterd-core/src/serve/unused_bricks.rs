@@ -84,11 +84,14 @@ impl Operation for DeleteBrick {
 fn given_up(left: &UnownedBricks, brick: &Brick, id: Uuid) -> Vec<Edit> {
     let mut others = left.clone();
     others.bricks.retain(|other| other != brick);
-    if others.bricks.is_empty() {
-        return vec![Edit::PutUnowned(UnownedBricks { left_by: None, ..left.clone() })];
+    let to_go = |id| {
+        let one = UnownedBricks::new(id, vec![brick.clone()]);
+        Edit::PutUnowned(UnownedBricks { discards_files: true, ..one })
+    };
+    match others.bricks.is_empty() {
+        true => vec![to_go(left.id)],
+        false => vec![Edit::PutUnowned(others), to_go(id)],
     }
-    let one = UnownedBricks { id, maker: None, left_by: None, bricks: vec![brick.clone()] };
-    vec![Edit::PutUnowned(others), Edit::PutUnowned(one)]
 }
 
 #[cfg(test)]
@@ -100,7 +103,7 @@ mod tests {
     fn one_goes_and_the_others_stay() {
         let bricks = ["/a", "/b"].map(|path| sample::brick(sample::ME, path)).to_vec();
         let left_by = Some(sample::name("v"));
-        let both = UnownedBricks { id: Uuid::from_u128(1), maker: None, left_by, bricks };
+        let both = UnownedBricks { left_by, ..UnownedBricks::new(Uuid::from_u128(1), bricks) };
         let id = Uuid::from_u128(2);
         let edits = given_up(&both, &both.bricks[0], id);
         let [Edit::PutUnowned(stays), Edit::PutUnowned(goes)] = &edits[..] else {
@@ -109,7 +112,7 @@ mod tests {
         assert_eq!((stays.are_to_go(), &stays.bricks[..]), (false, &both.bricks[1..]));
         assert_eq!((goes.are_to_go(), goes.id, &goes.bricks[..]), (true, id, &both.bricks[..1]));
         let last = given_up(stays, &stays.bricks[0], id);
-        let gone = UnownedBricks { left_by: None, ..stays.clone() };
+        let gone = UnownedBricks { left_by: None, discards_files: true, ..stays.clone() };
         assert_eq!(last, [Edit::PutUnowned(gone)]);
     }
 }

@@ -43,7 +43,7 @@ pub fn abandoned(view: &View, edits: &[Edit]) -> Option<UnownedBricks> {
         .flat_map(|volume| &volume.bricks)
         .map(Brick::reference)
         .collect();
-    let bricks = before.into_iter().flat_map(|volume| &volume.bricks);
+    let bricks = before.iter().flat_map(|volume| &volume.bricks);
     let is_left = |brick: &&Brick| brick.mount.is_some() && !kept.contains(&brick.reference());
     let bricks: Vec<Brick> = bricks.filter(is_left).cloned().collect();
     let first = bricks.first()?;
@@ -51,7 +51,9 @@ pub fn abandoned(view: &View, edits: &[Edit]) -> Option<UnownedBricks> {
     // The path has the id of the snapshot in it, so that no other change leaves the same behind.
     let hash = |seed| u128::from(xxh64(first.path.as_bytes(), seed));
     let id = Uuid::from_u128(hash(0) << 64 | hash(1));
-    Some(UnownedBricks { id, maker: None, left_by, bricks })
+    let mut had_them = before.iter().filter(|volume| volume.bricks.iter().any(|it| is_left(&it)));
+    let discards_files = left_by.is_none() && had_them.all(|volume| volume.snapshot.is_none());
+    Some(UnownedBricks { left_by, discards_files, ..UnownedBricks::new(id, bricks) })
 }
 
 /// The volume that had one of the bricks, if it is deleted or has lost them in another way than by a restore.

@@ -96,8 +96,11 @@ fn other_daemons_read_the_same_texts() {
         tells_parent_id: false,
         volume: Arc::new(full.clone()),
     };
-    let unowned =
-        |maker, left_by| UnownedBricks { id, maker, left_by, bricks: full.bricks.clone() };
+    let unowned = |maker, left_by| UnownedBricks {
+        maker,
+        left_by,
+        ..UnownedBricks::new(id, full.bricks.clone())
+    };
     let others = [
         text(&peer(PeerState::Befriended)),
         text(&peer(PeerState::Detaching)),

@@ -61,6 +61,7 @@ mod supervisor;
 mod swapped;
 mod turns;
 mod unanswered_stops;
+mod volume_notes;
 
 pub use barrier::BarrierError;
 pub use connectors::Connectors;

@@ -1,13 +1,14 @@
 //! File systems that the daemon mounts for bricks: those that came out of snapshots.
 //!
-//! A volume's are mounted for as long as it exists, a snapshot's while it is active. Nothing is noted: what is
+//! A volume's are mounted for as long as it exists, a snapshot's while it is active. Mounts are not noted: what is
 //! mounted already is found so, after a restart and after a reboot alike.
 
 use super::disk_reads::{DISK_TIMEOUT, disk_of, no_answer};
 use super::lost_disk::lost_disk;
 use super::record::BrickKey;
 use super::supervisor::Supervisor;
-use crate::host::{Dirs, VOLUME_ID, driver_of};
+use super::volume_notes::{note_volume, noted_volume, remove_note};
+use crate::host::{Dirs, VOLUME_ID, driver_of, snapshot_under};
 use crate::model::{Brick, BrickMount, NodeId, UnownedBricks, Volume, VolumeName};
 use crate::store::View;
 use futures_util::future::join_all;
@@ -79,6 +80,9 @@ impl Supervisor {
             None => Err(format!("{} is not on the file system of its snapshot", brick.path)),
         };
         mounted.map_err(|why| format!("{why}. {}", lost_disk(volume, brick)))?;
+        if volume.snapshot.is_none() {
+            note_volume(&*self.host, brick, &volume.name).await;
+        }
         let (host, path, id) = (self.host.clone(), brick.path.clone(), view.mark_of(volume).0);
         let mark = async move {
             match host.xattr(&path, VOLUME_ID).await.is_ok_and(|known| known == id.as_bytes()) {
@@ -128,7 +132,8 @@ impl Supervisor {
         driver_of(&*self.host, mount)?.unmount(&*self.host, folder).await
     }
 
-    /// Removes this node's brick snapshots that no volume has, and whatever still uses them.
+    /// Removes this node's brick snapshots that no volume has, and whatever still uses them. Returns those that are only unmounted,
+    /// each with the volume whose files it can have.
     ///
     /// # Errors
     /// The first that stays, for the log.
@@ -136,7 +141,7 @@ impl Supervisor {
         self: &Arc<Supervisor>,
         view: &Arc<View>,
         unowned: &UnownedBricks,
-    ) -> Result<(), String> {
+    ) -> Result<Vec<(Brick, VolumeName)>, String> {
         let bricks: Vec<&Brick> =
             unowned.bricks.iter().filter(|brick| brick.node == view.me).collect();
         let paths: BTreeSet<&str> = bricks.iter().map(|brick| brick.path.as_str()).collect();
@@ -152,7 +157,47 @@ impl Supervisor {
             }
         }
         self.end_forgotten(view, &bricks).await;
-        first_error(join_all(bricks.into_iter().map(|brick| self.remove_brick(brick))).await)
+        let remove = async |brick: &Brick| {
+            let Some(volume) = self.kept_for(view, brick, unowned.discards_files).await? else {
+                return self.remove_brick(brick).await.map(|()| None);
+            };
+            tracing::warn!(brick = brick.path, %volume, "a brick of a snapshot stays, since it can have a volume's files");
+            self.unmount_brick(brick).await.map(|()| Some((brick.clone(), volume)))
+        };
+        let removed = join_all(bricks.into_iter().map(remove)).await;
+        removed.into_iter().filter_map(Result::transpose).collect()
+    }
+
+    /// The volume that has a brick on the same file system, or has had this one, unless its files are to go.
+    async fn kept_for(
+        &self,
+        view: &View,
+        brick: &Brick,
+        discards_files: bool,
+    ) -> Result<Option<VolumeName>, String> {
+        let own = view.volumes.values().flat_map(|volume| {
+            volume.local_bricks(view.me).map(|(_, brick)| (brick.place(), &volume.name))
+        });
+        let (places, volumes): (Vec<&str>, Vec<&VolumeName>) = own.unzip();
+        if let Some((place, _)) = snapshot_under(&*self.host, &places, &[brick]).await? {
+            return Ok(Some(volumes[place].clone()));
+        }
+        if discards_files {
+            return Ok(None);
+        }
+        let noted = noted_volume(&*self.host, brick).await;
+        noted
+            .map_err(|error| format!("whether {} was a volume's is not known: {error}", brick.path))
+    }
+
+    /// Notes this node's bricks that volumes have left, for those that a former build has mounted.
+    pub async fn note_unused_bricks(&self, view: &View) {
+        for left in view.unowned.values() {
+            let Some(volume) = &left.left_by else { continue };
+            for brick in left.bricks.iter().filter(|brick| brick.node == view.me) {
+                note_volume(&*self.host, brick, volume).await;
+            }
+        }
     }
 
     async fn remove_brick(&self, brick: &Brick) -> Result<(), String> {
@@ -163,6 +208,7 @@ impl Supervisor {
             driver.unmount(&*self.host, folder).await?;
         }
         driver.remove(&*self.host, mount).await?;
+        remove_note(&*self.host, brick).await;
         let Some(folder) = folder else { return Ok(()) };
         for folder in [folder, folder.rfind('/').map_or("", |at| &folder[..at])] {
             // The last brick takes the snapshot's own folder with it.

@@ -60,6 +60,7 @@ pub async fn remove_unowned(node: Arc<LocalNode>) {
         let view = views.borrow_and_update().view.clone();
         let mut is_done = view.unowned.is_empty();
         if view.freshness == Freshness::Current && !is_done {
+            node.supervisor.note_unused_bricks(&view).await;
             let due = duties(&view, |id| node.snapshot_work.is_making(id));
             is_done = true;
             for id in due.give_up {
@@ -90,7 +91,7 @@ mod tests {
     fn view(maker: Option<NodeId>, on: NodeId) -> View {
         let mut view = View::alone(ME);
         let bricks = vec![Brick::new(on, "h", "/b")];
-        let unowned = UnownedBricks { id: Uuid::from_u128(5), maker, left_by: None, bricks };
+        let unowned = UnownedBricks { maker, ..UnownedBricks::new(Uuid::from_u128(5), bricks) };
         Arc::make_mut(&mut view.unowned).insert(unowned.id, Arc::new(unowned));
         view
     }

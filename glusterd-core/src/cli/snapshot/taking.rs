@@ -106,7 +106,7 @@ pub(super) async fn take(
 ) -> Result<(), Refusal> {
     let (id, volume) = (new.id, source.name.to_string());
     let (maker, bricks) = (Some(cx.view.me), new.bricks.clone());
-    let made = UnownedBricks { id, maker, left_by: None, bricks };
+    let made = UnownedBricks { maker, ..UnownedBricks::new(id, bricks) };
     let claimed = cx.ask_here(ClaimBricks { id, record: records::encode(&made) }).await;
     claimed.map_err(|error| Refusal::staged(error.text()))?;
     let nodes = holders(cx.view, source);

@@ -4,7 +4,7 @@
 //! What is copied is the subvolume that the brick lies in. Subvolumes inside a brick would be empty in the copy,
 //! so there must be none. File systems go by their UUID: names of disks change from one boot to the next.
 
-use super::super::mount_table::MountLine;
+use super::super::mount_table::{MountLine, PlaceOnDevice};
 use super::mounts::{
     find_mount, mount, mount_hidden, mount_of_path, must, must_within, said, unmount,
 };
@@ -296,6 +296,12 @@ impl SnapshotDriver for Btrfs {
             delete(host, &format!("{top}/{closed}")).await
         })
         .await
+    }
+
+    /// The name has the snapshot's id, so the device needs no look.
+    fn contains(&self, what: &BrickMount, place: &PlaceOnDevice) -> bool {
+        let is_above = |path: &str| place.path.starts_with(format!("/{path}"));
+        subvolume(what).is_ok_and(|name| is_above(name) || is_above(&closed_path(name)))
     }
 
     /// All subvolumes share the space.

@@ -3,6 +3,7 @@
 //! Facts: glusterd-snapshot.c:3700-3790, 4630-4870, glusterd-snapshot-utils.c:2560-2720 (v10.3); the calls as
 //! recorded.
 
+use super::super::mount_table::PlaceOnDevice;
 use super::mounts::{bound_folder, mount, mount_of_path, must, must_within, said, unmount};
 use super::{PlannedSnapshot, SnapshotDriver, SnapshotSpace};
 use crate::host::Host;
@@ -177,6 +178,15 @@ impl SnapshotDriver for ThinLvm {
         match is_there(host, &what.device).await? {
             true => must_within(host, "/sbin/lvremove", &["-f", &what.device], CHANGE_BOUND).await,
             false => Ok(()),
+        }
+    }
+
+    /// The mount table has `/dev/mapper/GROUP-NAME`, with each hyphen in the two doubled.
+    fn contains(&self, what: &BrickMount, place: &PlaceOnDevice) -> bool {
+        let mapped = what.device.replace('-', "--");
+        match mapped.strip_prefix("/dev/") {
+            Some(both) => place.device == format!("/dev/mapper/{}", both.replace('/', "-")),
+            None => place.device.ends_with(&format!("-{mapped}")),
         }
     }
 

@@ -12,7 +12,8 @@ mod zfs;
 pub use btrfs::close_former_snapshot;
 
 use super::Host;
-use crate::model::BrickMount;
+use super::mount_table::{PlaceOnDevice, mounted_places, place_on_device};
+use crate::model::{Brick, BrickMount};
 use async_trait::async_trait;
 use std::fmt;
 use std::sync::Arc;
@@ -69,6 +70,11 @@ pub trait SnapshotDriver: fmt::Debug + Send + Sync + 'static {
     async fn remove(&self, host: &dyn Host, what: &BrickMount) -> Result<(), String>;
 
     async fn space(&self, host: &dyn Host, what: &BrickMount) -> SnapshotSpace;
+
+    /// Whether `place` would be removed with `what`. A driver needs this if others than the daemon can mount its snapshots.
+    fn contains(&self, _what: &BrickMount, _place: &PlaceOnDevice) -> bool {
+        false
+    }
 }
 
 /// In the order in which a brick is offered to them.
@@ -84,6 +90,33 @@ pub fn driver_of(host: &dyn Host, mount: &BrickMount) -> Result<Arc<dyn Snapshot
     found.ok_or_else(|| format!("this glusterd has no driver '{}' for snapshots", mount.driver))
 }
 
+/// The index of the first of `paths` that lies on the file system of one of the brick snapshots `bricks`, by whatever mount, with that brick. The
+/// paths have no symbolic links. No disk is read.
+///
+/// # Errors
+/// The mount table cannot be read.
+pub async fn snapshot_under<'a>(
+    host: &dyn Host,
+    paths: &[&str],
+    bricks: &[&'a Brick],
+) -> Result<Option<(usize, &'a Brick)>, String> {
+    let with_driver = |brick: &&'a Brick| {
+        let mount = brick.mount.as_ref()?;
+        Some((*brick, mount, driver_of(host, mount).ok()?))
+    };
+    let bricks = Vec::from_iter(bricks.iter().filter_map(with_driver));
+    if bricks.is_empty() {
+        return Ok(None);
+    }
+    let mounts = mounted_places(&mounts::read_info(host).await?);
+    Ok(paths.iter().enumerate().find_map(|(index, path)| {
+        let place = place_on_device(&mounts, path)?;
+        let (brick, ..) =
+            bricks.iter().find(|(_, mount, driver)| driver.contains(mount, &place))?;
+        Some((index, *brick))
+    }))
+}
+
 /// # Errors
 /// As [`SnapshotDriver::plan`].
 pub async fn plan_snapshot(
@@ -97,4 +130,45 @@ pub async fn plan_snapshot(
         }
     }
     Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_is_known_by_whatever_mount() {
+        let mounts = mounted_places(
+            "1 0 8:1 / / rw - ext4 /dev/sda rw\n2 1 0:40 / /top rw shared:1 - btrfs /dev/sdb rw\n\
+             3 1 0:40 /gluster-snapshots/a_0 /second rw - btrfs /dev/sdb rw\n4 1 253:3 / /thin rw - xfs /dev/mapper/my--vg-a_0 rw\n",
+        );
+        let (btrfs, lvm) = ("rw,subvol=/gluster-snapshots/a_0", "rw");
+        for (driver, device, options, path, want) in [
+            ("btrfs", "UUID=1", btrfs, "/top/gluster-snapshots/a_0/brick", true),
+            ("btrfs", "UUID=1", btrfs, "/second/other", true),
+            ("btrfs", "UUID=1", btrfs, "/top/gluster-snapshots/a_01/brick", false),
+            ("btrfs", "UUID=1", btrfs, "/top/brick", false),
+            ("btrfs", "UUID=1", "rw,subvol=/a_0", "/top/a_0/brick", true),
+            ("btrfs", "UUID=1", "rw,subvol=/a_0", "/second/brick", true),
+            ("lvm", "/dev/my-vg/a_0", lvm, "/thin/brick", true),
+            ("lvm", "a_0", lvm, "/thin/brick", true),
+            ("lvm", "/dev/vg/a_0", lvm, "/thin/brick", false),
+            ("lvm", "/dev/my-vg/a_0", lvm, "/thinner/brick", false),
+        ] {
+            let [driver, device, options] = [driver, device, options].map(str::to_owned);
+            let mount = BrickMount {
+                driver,
+                device,
+                options,
+                fs_name: String::new(),
+                origin: String::new(),
+            };
+            let driver = drivers().into_iter().find(|it| it.name() == mount.driver).unwrap();
+            assert_eq!(
+                driver.contains(&mount, &place_on_device(&mounts, path).unwrap()),
+                want,
+                "{mount:?} {path}"
+            );
+        }
+    }
 }

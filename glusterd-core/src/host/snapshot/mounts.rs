@@ -40,8 +40,12 @@ pub(super) async fn find_mount(
 
 /// The folder of a file system that is mounted at `dir`, if that is not its top.
 pub(super) async fn bound_folder(host: &dyn Host, dir: &str) -> Result<Option<String>, String> {
-    let info = read_table(host, "/proc/self/mountinfo").await?;
-    Ok(mounted_folder(&info, dir).filter(|folder| folder != "/"))
+    Ok(mounted_folder(&read_info(host).await?, dir).filter(|folder| folder != "/"))
+}
+
+/// The text of `/proc/self/mountinfo`.
+pub(super) async fn read_info(host: &dyn Host) -> Result<String, String> {
+    read_table(host, "/proc/self/mountinfo").await
 }
 
 /// Mounted there already is fine. Programs and devices in a snapshot are of use to nobody: a brick only stores them.

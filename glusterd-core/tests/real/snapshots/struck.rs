@@ -2,8 +2,8 @@
 //! `restore`. Short enough to be run on thin volumes as well, in the gate.
 
 use super::{
-    Done, SETTLE, Sandbox, copies, delete_last_copies, machine, mount, must, on_thin_volumes,
-    own_mounts,
+    Done, SETTLE, Sandbox, copies, delete_last_copies, delete_unused_bricks, machine, mount, must,
+    on_thin_volumes, own_mounts,
 };
 use crate::documents::repository;
 use crate::unreadable::{HANG, is_online};
@@ -165,6 +165,67 @@ fn a_backup_does_not_make_a_snapshot_of_the_bricks_of_a_deleted_volume() {
     assert!(said.contains("snapshot s: restored since the backup"), "{said}");
     assert_eq!(machine.must("snapshot list"), "No snapshots present\n");
     delete_last_copies(&machine, 3);
+}
+
+/// No record says any more that the snapshot was restored.
+#[test]
+fn a_backup_in_an_empty_store_does_not_delete_the_bricks_of_a_deleted_volume() {
+    let machine = machine();
+    must(&machine, "umount /mnt/m");
+    machine.must("snapshot create s v no-timestamp");
+    machine.must("snapshot activate s");
+    must(&machine, DUMP);
+    for line in ["volume stop v", "snapshot restore s", "volume delete v"] {
+        machine.must(line);
+    }
+    machine.end("TERM");
+    must(&machine, "rm -r /var/lib/glusterd/coordination/local");
+    must(&machine, "glusterd coordinator restore /run/before.json local:");
+    machine.start();
+    delete_unused_bricks(&machine);
+    assert_eq!(machine.must("snapshot list"), "s\n");
+    machine.must("snapshot delete s");
+    machine
+        .until("its bricks end", SETTLE, |it| it.sh("pgrep -f 'glusterfsd.*/snap[s]/'").exit != 0);
+    delete_last_copies(&machine, 3);
+    assert_eq!(must(&machine, "ls /var/lib/glusterd/coordination/volume-bricks").out, "");
+}
+
+/// After a reboot the daemon does not mount it any more, and the top of the btrfs is where an administrator finds the files.
+#[test]
+fn no_brick_is_made_or_deleted_on_the_file_system_of_an_unused_brick() {
+    let machine = machine();
+    for line in [
+        "snapshot create s v no-timestamp",
+        "snapshot activate s",
+        "snapshot clone c s",
+        "snapshot delete s",
+        "volume delete c",
+    ] {
+        machine.must(line);
+    }
+    let kept = format!("/run/top/{}", copies(&machine)[0]);
+    must(&machine, "umount /run/gluster/snaps/*/brick?");
+    let no = machine.gluster(&format!("volume create w node1:{kept}/other force"));
+    assert!(no.err.contains("would lie on the file system of a snapshot"), "{no:?}");
+
+    // As stock's daemon or a former build would have made it.
+    must(&machine, &format!("mv {kept} /run/top/aside; mkdir {kept}; mount -t tmpfs none {kept}"));
+    machine.must(&format!("volume create w node1:{kept}/other force"));
+    must(
+        &machine,
+        &format!(
+            "set -e; cp -a {kept}/other /run/top/aside; umount {kept}; rmdir {kept}; mv /run/top/aside {kept}"
+        ),
+    );
+    machine.until("the others are deleted", SETTLE, |machine| {
+        delete_unused_bricks(machine);
+        copies(machine).len() <= 1 && machine.sh("glusterd health").out.contains("no brick of w")
+    });
+    machine.must("volume delete w");
+    machine.must("volume set v user.mark 1");
+    must(&machine, &format!("sleep 1; ls {kept}/other"));
+    delete_last_copies(&machine, 1);
 }
 
 /// The driver for btrfs mounts something for a status. Each such mount would stay until the daemon's next start, and the kernel allows 100,000 in all. Any user of the node can ask.
