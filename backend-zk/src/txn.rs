@@ -25,6 +25,8 @@ enum Round {
     Done(TxnOutcome),
     /// Nothing was written: what was read is outdated.
     Moved,
+    /// Nothing was sent: the connection has ended since the round began.
+    Disconnected,
 }
 
 impl ZkCore {
@@ -82,6 +84,11 @@ impl ZkCore {
             };
             match self.commit(conn, &txn, &steps, deadline).await? {
                 Round::Done(outcome) => return Ok(outcome),
+                // The next round waits for a connection, as the first one would have a moment later.
+                Round::Disconnected if session.is_none() => {}
+                Round::Disconnected => {
+                    return Err(Error::none(ErrorKind::Unavailable).because("not connected"));
+                }
                 Round::Moved if by_belief => spaces.iter().for_each(|s| self.known.forget(s)),
                 Round::Moved => {
                     // Like the commits it competes with, at most a few milliseconds.
@@ -140,7 +147,7 @@ impl ZkCore {
     ) -> Result<Round> {
         // A request made while disconnected would be sent later, past every timeout (G2).
         if !conn.is_connected() {
-            return Err(Error::none(ErrorKind::Unavailable).because("not connected"));
+            return Ok(Round::Disconnected);
         }
         let committing = async {
             let mut writer = conn.client.new_multi_writer();
