@@ -33,33 +33,15 @@ pub(super) fn mount_over(table: &str, path: &str) -> Option<MountLine> {
     lines(table).filter(holds).max_by_key(|line| line.dir.len())
 }
 
-/// The folder of its file system that the last mount on `dir` shows; `/` unless it is a bind mount or a subvolume. `info`: the text of
-/// `/proc/self/mountinfo`.
-pub(super) fn mounted_folder(info: &str, dir: &str) -> Option<String> {
-    info.lines().rev().find_map(|line| {
-        let mut words = line.split(' ').skip(3).map(unescape);
-        let (folder, at) = (words.next()?, words.next()?);
-        (at == dir).then_some(folder)
-    })
-}
-
-/// The mount below the folder `top` that shows `path` too, wherever that is mounted. `path` has no symbolic links; `info` as above.
-pub(super) fn also_shown_below(info: &str, path: &str, top: &str) -> Option<String> {
-    let mount = |line: &str| {
-        let mut words = line.split(' ').skip(2).map(unescape);
-        Some((words.next()?, words.next()?, words.next()?))
-    };
-    let mounts = Vec::from_iter(info.lines().filter_map(mount));
-    let over = mounts.iter().filter(|(.., at)| Path::new(path).starts_with(at));
-    let (own_device, own_folder, own_place) = over.max_by_key(|(.., at)| at.len())?;
-    let inside = Path::new(own_folder).join(Path::new(path).strip_prefix(own_place).ok()?);
-    let found = mounts.iter().find(|(device, folder, at)| {
-        at != top
-            && Path::new(at).starts_with(top)
-            && device == own_device
-            && inside.starts_with(folder)
-    });
-    found.map(|(.., at)| at.clone())
+/// One line of `/proc/self/mountinfo`.
+#[derive(Debug)]
+pub(super) struct InfoLine {
+    /// `MAJOR:MINOR`, the same for all mounts of a file system.
+    number: String,
+    /// The folder of the file system that is shown.
+    folder: String,
+    dir: String,
+    device: String,
 }
 
 /// A place as its file system knows it, wherever that is mounted.
@@ -70,26 +52,47 @@ pub struct PlaceOnDevice {
     pub path: PathBuf,
 }
 
-/// The mounts of `/proc/self/mountinfo`, each with the folder on which it is.
-pub(super) fn mounted_places(info: &str) -> Vec<(String, PlaceOnDevice)> {
-    let mount = |line: &str| {
-        let (of_mount, of_file_system) = line.split_once(" - ")?;
-        let mut words = of_mount.split(' ').skip(3).map(unescape);
-        let (path, at) = (words.next()?.into(), words.next()?);
-        Some((at, PlaceOnDevice { device: unescape(of_file_system.split(' ').nth(1)?), path }))
+/// `info`: the text of `/proc/self/mountinfo`.
+pub(super) fn info_lines(info: &str) -> Vec<InfoLine> {
+    let line = |line: &str| {
+        let mut words = line.split(' ').skip(2).map(unescape);
+        let (number, folder, dir) = (words.next()?, words.next()?, words.next()?);
+        let device = words.skip_while(|word| word != "-").nth(2).unwrap_or_default();
+        Some(InfoLine { number, folder, dir, device })
     };
-    info.lines().filter_map(mount).collect()
+    info.lines().filter_map(line).collect()
+}
+
+/// The mount that `path`, without symbolic links, lies in, and the path from the top of that file system.
+fn path_from_top<'m>(mounts: &'m [InfoLine], path: &str) -> Option<(&'m InfoLine, PathBuf)> {
+    let over = mounts.iter().filter(|mount| Path::new(path).starts_with(&mount.dir));
+    let mount = over.max_by_key(|mount| mount.dir.len())?;
+    Some((mount, Path::new(&mount.folder).join(Path::new(path).strip_prefix(&mount.dir).ok()?)))
 }
 
 /// `path` has no symbolic links.
-pub(super) fn place_on_device(
-    mounts: &[(String, PlaceOnDevice)],
-    path: &str,
-) -> Option<PlaceOnDevice> {
-    let over = mounts.iter().filter(|(at, _)| Path::new(path).starts_with(at));
-    let (at, shown) = over.max_by_key(|(at, _)| at.len())?;
-    let path = shown.path.join(Path::new(path).strip_prefix(at).ok()?);
-    Some(PlaceOnDevice { device: shown.device.clone(), path })
+pub(super) fn place_on_device(mounts: &[InfoLine], path: &str) -> Option<PlaceOnDevice> {
+    let (mount, path) = path_from_top(mounts, path)?;
+    Some(PlaceOnDevice { device: mount.device.clone(), path })
+}
+
+/// The folder of its file system that the last mount on `dir` shows; `/` unless it is a bind mount or a subvolume. `info`: the text of
+/// `/proc/self/mountinfo`.
+pub(super) fn mounted_folder(info: &str, dir: &str) -> Option<String> {
+    info_lines(info).into_iter().rfind(|mount| mount.dir == dir).map(|mount| mount.folder)
+}
+
+/// The mount below the folder `top` that shows `path` too, wherever that is mounted. `path` has no symbolic links; `info` as above.
+pub(super) fn also_shown_below(info: &str, path: &str, top: &str) -> Option<String> {
+    let mounts = info_lines(info);
+    let (own, inside) = path_from_top(&mounts, path)?;
+    let found = mounts.iter().find(|mount| {
+        mount.dir != top
+            && Path::new(&mount.dir).starts_with(top)
+            && mount.number == own.number
+            && inside.starts_with(&mount.folder)
+    });
+    found.map(|mount| mount.dir.clone())
 }
 
 pub(super) fn lines(table: &str) -> impl Iterator<Item = MountLine> {

@@ -12,7 +12,7 @@ mod zfs;
 pub use btrfs::close_former_snapshot;
 
 use super::Host;
-use super::mount_table::{PlaceOnDevice, mounted_places, place_on_device};
+use super::mount_table::{PlaceOnDevice, info_lines, place_on_device};
 use crate::model::{Brick, BrickMount};
 use async_trait::async_trait;
 use std::fmt;
@@ -108,7 +108,7 @@ pub async fn snapshot_under<'a>(
     if bricks.is_empty() {
         return Ok(None);
     }
-    let mounts = mounted_places(&mounts::read_info(host).await?);
+    let mounts = info_lines(&mounts::read_info(host).await?);
     Ok(paths.iter().enumerate().find_map(|(index, path)| {
         let place = place_on_device(&mounts, path)?;
         let (brick, ..) =
@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn a_snapshot_is_known_by_whatever_mount() {
-        let mounts = mounted_places(
+        let mounts = info_lines(
             "1 0 8:1 / / rw - ext4 /dev/sda rw\n2 1 0:40 / /top rw shared:1 - btrfs /dev/sdb rw\n\
              3 1 0:40 /gluster-snapshots/a_0 /second rw - btrfs /dev/sdb rw\n4 1 253:3 / /thin rw - xfs /dev/mapper/my--vg-a_0 rw\n",
         );
