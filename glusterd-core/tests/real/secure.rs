@@ -254,7 +254,7 @@ fn the_end_of_a_volumes_certificate_and_of_its_revocation_list_is_named() {
     assert!(mounts());
 }
 
-/// Stock's daemon says success to each of these.
+/// The new bricks would not start, or no client could connect to them.
 #[test]
 fn no_brick_comes_to_a_node_that_lacks_what_the_options_name() {
     let field = Field::pool(Plan::of(Backend::Local, 2), 2);

@@ -110,18 +110,24 @@ fn no_snapshot_is_made_if_a_brick_has_let_writers_go_on() {
     });
 }
 
-#[test]
-fn a_disk_that_hangs_below_a_clone_keeps_no_other_brick_down() {
+/// A machine with the clone `c` of its volume, and no snapshot.
+fn with_clone() -> Sandbox {
     let machine = machine();
     for line in [
         "snapshot create s v no-timestamp",
         "snapshot activate s",
         "snapshot clone c s",
         "snapshot delete s",
-        "volume start c",
     ] {
         machine.must(line);
     }
+    machine
+}
+
+#[test]
+fn a_disk_that_hangs_below_a_clone_keeps_no_other_brick_down() {
+    let machine = with_clone();
+    machine.must("volume start c");
     let late = "/srv/late";
     machine.must(&format!("volume create w node1:{late} force"));
     machine.must("volume start w");
@@ -194,16 +200,8 @@ fn a_backup_in_an_empty_store_does_not_delete_the_bricks_of_a_deleted_volume() {
 /// After a reboot the daemon does not mount it any more, and the top of the btrfs is where an administrator finds the files.
 #[test]
 fn no_brick_is_made_or_deleted_on_the_file_system_of_an_unused_brick() {
-    let machine = machine();
-    for line in [
-        "snapshot create s v no-timestamp",
-        "snapshot activate s",
-        "snapshot clone c s",
-        "snapshot delete s",
-        "volume delete c",
-    ] {
-        machine.must(line);
-    }
+    let machine = with_clone();
+    machine.must("volume delete c");
     let kept = format!("/run/top/{}", copies(&machine)[0]);
     must(&machine, "umount /run/gluster/snaps/*/brick?");
     let no = machine.gluster(&format!("volume create w node1:{kept}/other force"));
