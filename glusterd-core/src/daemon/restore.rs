@@ -265,8 +265,8 @@ impl KeptAtRestore {
         lines.extend(self.revived_snapshots.iter().map(|name| {
             format!(
                 "snapshot {name}: not in this node's files, and listed again; if it was deleted, so was its data: delete it again. \
-                 If it was restored, its bricks may hold the volume's latest files: after it is deleted, 'glusterd health' names \
-                 those as unused on each node that has kept its working directory\n"
+                 If it was restored, its bricks may hold the volume's latest files. Deleting it would delete those on ZFS, and on \
+                 nodes that have not noted the bricks in coordination/volume-bricks\n"
             )
         }));
         lines.extend(self.restored_snapshots.iter().map(|name| {
