@@ -8,7 +8,7 @@
 
 use super::tcp_table::tcp_sockets;
 use rustix::io::Errno;
-use rustix::net::{AddressFamily, SocketType, bind, socket, sockopt};
+use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, socket_with, sockopt};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -45,9 +45,14 @@ fn any_addresses(port: u16) -> [SocketAddr; 2] {
     [(Ipv4Addr::UNSPECIFIED, port).into(), (Ipv6Addr::UNSPECIFIED, port).into()]
 }
 
+/// No program that is started meanwhile keeps it.
+fn tcp_socket(family: AddressFamily) -> Result<OwnedFd, Errno> {
+    socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC, None)
+}
+
 fn reserve(any: SocketAddr) -> Result<OwnedFd, Errno> {
     let family = if any.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
-    let reservation = socket(family, SocketType::STREAM, None)?;
+    let reservation = tcp_socket(family)?;
     if any.is_ipv6() {
         sockopt::set_ipv6_v6only(&reservation, true)?;
     }
@@ -133,7 +138,7 @@ fn naming_user(error: io::Error, address: SocketAddr) -> io::Error {
 
 /// Whether a brick could listen there.
 pub(super) fn is_free(port: u16) -> bool {
-    let Ok(fd) = socket(AddressFamily::INET, SocketType::STREAM, None) else { return false };
+    let Ok(fd) = tcp_socket(AddressFamily::INET) else { return false };
     // As bricks do: connections that have ended keep a port for a minute otherwise.
     let is_set = sockopt::set_socket_reuseaddr(&fd, true).is_ok();
     let any = std::net::SocketAddrV4::new(std::net::Ipv4Addr::UNSPECIFIED, port);
