@@ -103,12 +103,12 @@ mod tests {
     use super::*;
 
     fn told(tell: impl FnOnce(&Ready)) -> Vec<u8> {
-        let (read, write) = nix::unistd::pipe().unwrap();
-        let ready = Ready::new(Waiting::Parent(write));
+        let (mut read, write) = std::io::pipe().unwrap();
+        let ready = Ready::new(Waiting::Parent(write.into()));
         tell(&ready);
         drop(ready);
         let mut bytes = Vec::new();
-        fs::File::from(read).read_to_end(&mut bytes).unwrap();
+        read.read_to_end(&mut bytes).unwrap();
         bytes
     }
 

@@ -104,16 +104,13 @@ fn copy_below(place: &Path, path: &Path, text: &str) -> io::Result<(TempDir, Pat
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::test_children::write_script;
 
     /// The filters with these names and shell commands, and their folder.
     fn filters(scripts: &[(&str, &str)]) -> (VolfileFilters, TempDir) {
         let folder = tempfile::tempdir().unwrap();
         for (name, script) in scripts {
-            // A file that this process has had open for writing may be busy in a child of another test.
-            let put = "printf '#!/bin/sh\\n%s\\n' \"$1\" > $0 && chmod +x $0";
-            let mut shell = Command::new("sh");
-            shell.args(["-c", put]).arg(folder.path().join(name)).arg(script);
-            assert!(shell.status().unwrap().success());
+            write_script(&folder.path().join(name), 0o755, &format!("#!/bin/sh\n{script}\n"));
         }
         (VolfileFilters::in_folder(folder.path()), folder)
     }

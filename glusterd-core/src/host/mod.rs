@@ -37,6 +37,8 @@ mod release;
 mod revocation_lists;
 mod snapshot;
 mod tcp_table;
+#[cfg(test)]
+pub(crate) mod test_children;
 mod usage;
 
 pub use address::Contact;

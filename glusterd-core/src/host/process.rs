@@ -468,13 +468,15 @@ mod tests {
     /// Its arguments are those of a brick.
     #[test]
     fn a_process_of_another_user_is_none_of_ours() {
-        use std::os::unix::fs::PermissionsExt;
         use std::os::unix::process::CommandExt;
         assert!(nix::unistd::geteuid().is_root(), "only root has processes of several users");
         let dir = tempfile::tempdir().unwrap();
         let for_others = dir.path().join("sh");
-        std::fs::copy("/bin/sh", &for_others).unwrap();
-        std::fs::set_permissions(&for_others, PermissionsExt::from_mode(0o4755)).unwrap();
+        // A child makes the copy, so that it is not busy: see `test_children`.
+        let mut install = std::process::Command::new("install");
+        assert!(
+            install.args(["-m", "4755", "/bin/sh"]).arg(&for_others).status().unwrap().success()
+        );
         let check = |mut child: std::process::Child| {
             let cmdline = format!("/proc/{}/cmdline", child.id());
             while !std::fs::read_to_string(&cmdline).unwrap().starts_with("glusterfsd\0") {

@@ -370,6 +370,7 @@ impl Host for RealHost {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::test_children::{await_closed, write_script};
     use crate::host::{HookQueue, Phase};
 
     fn host_in(dir: &std::path::Path) -> RealHost {
@@ -380,7 +381,6 @@ mod tests {
 
     #[tokio::test]
     async fn hooks_run_in_order_with_arguments_and_environment() {
-        use std::os::unix::fs::PermissionsExt;
         let dir = tempfile::tempdir().unwrap();
         let host = host_in(dir.path());
         let folder = host.dirs().hooks("stop", "post");
@@ -391,8 +391,7 @@ mod tests {
             let out = out.display();
             let text =
                 format!("#!/bin/sh\necho {name} $* $GLUSTERD_WORKDIR $PWD >> {out}\nexit {exit}\n");
-            std::fs::write(&path, text).unwrap();
-            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode)).unwrap();
+            write_script(path.as_ref(), mode, &text);
         };
         script("S20b", 0o755, 0);
         script("S10a", 0o755, 1);
@@ -404,7 +403,7 @@ mod tests {
         queue.push(HookRun { event: "stop", phase: Phase::Post, args });
         let want =
             format!("S10a --volname=v --last=yes {work} /\nS20b --volname=v --last=yes {work} /\n");
-        for _ in 0..200 {
+        for _ in 0..1000 {
             tokio::time::sleep(Duration::from_millis(20)).await;
             if std::fs::read_to_string(&out).is_ok_and(|text| text == want) {
                 return;
@@ -437,7 +436,7 @@ mod tests {
         // The end that closes first waits for late packets.
         drop((connection, client));
         drop(taken);
-        assert!(host.port_is_free(port), "a connection that has ended holds no port");
+        await_closed("the port of a connection that has ended", || host.port_is_free(port));
     }
 
     /// Only root may set trusted attributes, and not on every file system.

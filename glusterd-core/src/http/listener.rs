@@ -230,7 +230,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_flood_of_connections_ends_nobody_elses_request() {
-        let address = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+        // A socket that is only bound keeps the port for the server, and is in nobody's way.
+        let kept = tokio::net::TcpSocket::new_v4().unwrap();
+        kept.set_reuseaddr(true).unwrap();
+        kept.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let address = kept.local_addr().unwrap();
         let (is_flooded, stop) = (CancellationToken::new(), CancellationToken::new());
         let flooded = is_flooded.clone();
         let long = async move || {

@@ -219,6 +219,7 @@ fn question(peer: SocketAddr, here: SocketAddr) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::test_children::await_closed;
     use std::net::{TcpListener, TcpStream};
 
     #[test]
@@ -236,7 +237,7 @@ mod tests {
             let own = OtherEnd { user: Some(me), ..Origin::Own.into() };
             assert_eq!(by_loopback(peer, here), own);
             drop(stream);
-            assert_eq!(owner(peer, here).unwrap(), Owner::Nobody, "{peer} {here}");
+            await_closed(&peer.to_string(), || owner(peer, here).unwrap() == Owner::Nobody);
         }
         let far = "10.1.2.3:1023".parse().unwrap();
         let known = by_loopback(far, "10.1.2.4:24007".parse().unwrap());
@@ -271,8 +272,8 @@ mod tests {
                 assert_eq!(found.unwrap(), Owner::User(me), "{peer} {here}");
             }
             drop(stream);
-            let found = confirmed(Err(ENOENT), &AtomicBool::new(false), peer, here);
-            assert_eq!(found.unwrap(), Owner::Nobody, "{peer} {here}");
+            let found = || confirmed(Err(ENOENT), &AtomicBool::new(false), peer, here);
+            await_closed(&peer.to_string(), || found().unwrap() == Owner::Nobody);
         }
     }
 }
