@@ -351,7 +351,15 @@ mod tests {
 
     /// `A` for an answer, `-` for none in time, `!` for a connection that is gone.
     fn ask(stream: &mut Plain) -> char {
-        stream.set_read_timeout(Some(Duration::from_millis(200))).unwrap();
+        ask_within(stream, Duration::from_secs(20))
+    }
+
+    fn is_silent(stream: &mut Plain) -> bool {
+        ask_within(stream, Duration::from_millis(200)) == '-'
+    }
+
+    fn ask_within(stream: &mut Plain, limit: Duration) -> char {
+        stream.set_read_timeout(Some(limit)).unwrap();
         let mut byte = [0];
         if stream.write_all(b"a").is_err() {
             return '!';
@@ -375,7 +383,7 @@ mod tests {
         assert_eq!(ask(&mut stream), 'A');
 
         proxies.set(1, Mode::Silent);
-        assert_eq!(ask(&mut stream), '-');
+        assert!(is_silent(&mut stream));
         proxies.set(1, Mode::Open);
         assert_eq!(ask(&mut stream), 'A');
         assert_eq!(ask(&mut stream), 'A', "and the held answer came too");
@@ -383,7 +391,7 @@ mod tests {
         let mut stream = connect();
         assert_eq!(ask(&mut stream), 'A');
         proxies.set(1, Mode::NoReplies);
-        assert_eq!(ask(&mut stream), '-');
+        assert!(is_silent(&mut stream));
         proxies.set(1, Mode::Open);
         std::thread::sleep(Duration::from_millis(50));
         assert_eq!(ask(&mut stream), '!');

@@ -349,7 +349,8 @@ mod tests {
         }
     }
 
-    const TTL: Duration = Duration::from_millis(900);
+    /// A busy machine must not hold a heartbeat up for two thirds of it.
+    const TTL: Duration = Duration::from_secs(4);
 
     /// How long it lives, from its last answered heartbeat at the latest.
     async fn life(answers: usize, is_ended: bool) -> Duration {

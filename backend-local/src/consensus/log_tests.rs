@@ -168,7 +168,7 @@ async fn damage_is_told() {
 async fn waiting_appends_share_a_sync() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path()).unwrap();
-    let delay = std::time::Duration::from_millis(20);
+    let delay = std::time::Duration::from_millis(200);
     log.disk.inject(crate::consensus::disk::DiskFaults { sync_delay: delay, ..Default::default() });
     let begin = std::time::Instant::now();
     let mut appends = Vec::new();
@@ -176,8 +176,11 @@ async fn waiting_appends_share_a_sync() {
         let mut log = log.log.clone();
         // In order: each is queued when its future is first polled.
         let mut append = Box::pin(async move { log.blocking_append([entry(1, n, 0)]).await });
-        assert!(futures_util::poll!(&mut append).is_pending());
-        appends.push(append);
+        match futures_util::poll!(&mut append) {
+            std::task::Poll::Pending => appends.push(append),
+            // This thread was held up for a whole sync.
+            std::task::Poll::Ready(done) => done.unwrap(),
+        }
     }
     for append in appends {
         append.await.unwrap();

@@ -301,13 +301,13 @@ async fn a_session_outlives_a_change_of_leader() {
     let leader = cluster.leader_among(&[0, 1, 2]).await;
     let rest: Vec<usize> = (0..3).filter(|n| *n != leader).collect();
     let (holder, witness) = (cluster.handle(rest[0]), cluster.handle(rest[1]));
-    let opts = SessionOpts { ttl: Duration::from_secs(4), name: "t".into() };
+    let opts = SessionOpts { ttl: Duration::from_secs(8), name: "t".into() };
     let session = holder.session(opts).await.unwrap();
     let mine = Key::ephemeral(&space("alive"), "n", session.id(), 0).unwrap();
     session.txn(Txn::new().put_ephemeral(&mine, "x")).await.unwrap();
     cluster.cut(leader);
     cluster.leader_among(&rest).await;
-    tokio::time::sleep(Duration::from_secs(6)).await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
     assert!(session.state().borrow().valid_until().is_some(), "it beats through the new leader");
     let is_there =
         || async { witness.get(&mine, ReadOpts::linearizable()).await.unwrap().0.is_some() };

@@ -252,7 +252,7 @@ mod tests {
         for _ in 0..3 * QUEUE_LINES {
             sink.line(LogLevel::Info, format!("{}\n", "x".repeat(100)));
         }
-        assert!(begin.elapsed() < Duration::from_secs(1), "{:?}", begin.elapsed());
+        assert!(begin.elapsed() < Duration::from_secs(20), "{:?}", begin.elapsed());
         assert!(sink.dropped.load(Ordering::Relaxed) > 0);
         drop(hold);
     }

@@ -274,6 +274,9 @@ mod tests {
 
     /// Runs `body` under a log of its own; the lines without their time stamps and code places.
     fn logged(level: LogLevel, body: impl FnOnce(&LogControl)) -> Vec<String> {
+        // tracing keeps the highest level for the whole process.
+        static ONE_AT_A_TIME: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
+        let _turn = ONE_AT_A_TIME.lock();
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("glusterd.log");
         let words =

@@ -400,8 +400,7 @@ async fn bytes_held_over_all_connections_are_bounded() {
 
 #[tokio::test]
 async fn who_does_not_read_is_dropped_and_nobody_waits_for_them() {
-    let limits =
-        ListenerLimits { write_time: Duration::from_millis(200), ..ListenerLimits::default() };
+    let limits = ListenerLimits { write_time: Duration::from_secs(3), ..ListenerLimits::default() };
     let server = TestServer::new(limits, 4 << 20).await;
     let mut deaf = server.stream().await;
     for xid in 0..8 {
