@@ -26,6 +26,7 @@ mod mount_broker;
 mod mount_rules;
 mod mount_table;
 mod open_files;
+mod own_task;
 mod pid_lock;
 mod port_reservation;
 mod process;
@@ -64,6 +65,7 @@ pub use hooks::{
 };
 pub use mount_broker::MountBroker;
 pub use mount_table::PlaceOnDevice;
+pub use own_task::in_own_task;
 pub use port_reservation::{foreign_listeners, listen_tcp, reserve_port};
 pub use process::{Command, Exit, Process, ProcessRef, Signal};
 pub use real::RealHost;

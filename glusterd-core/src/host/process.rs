@@ -5,6 +5,7 @@
 //! Signals and waits go through a pidfd that is opened first and compared second: a number that was reused is never
 //! signalled.
 
+use super::own_task::in_own_task;
 use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
 use std::io;
 use std::os::fd::OwnedFd;
@@ -32,7 +33,7 @@ const KILL_TIME: Duration = Duration::from_secs(5);
 pub struct Command {
     pub program: String,
     pub args: Vec<String>,
-    /// It is killed when nobody waits for it any more.
+    /// It is killed with its children when nobody waits for it any more. Otherwise it has the rest of its time.
     pub ends_with_caller: bool,
 }
 
@@ -289,7 +290,7 @@ pub(super) async fn run(
     env: &[(String, String)],
     bound: Duration,
 ) -> io::Result<Exit> {
-    Ok(output(prepared(command, env), bound, 0).await?.0)
+    Ok(output(prepared(command, env), command.ends_with_caller, bound, 0).await?.0)
 }
 
 /// The same, with the first `bytes_max` bytes of its standard output.
@@ -301,16 +302,37 @@ pub(super) async fn run_and_read(
 ) -> io::Result<(Exit, Vec<u8>)> {
     let mut prepared = prepared(command, env);
     prepared.stdout(Stdio::piped());
-    output(prepared, bound, bytes_max).await
+    output(prepared, command.ends_with_caller, bound, bytes_max).await
+}
+
+/// Kills a child's group unless the child has ended.
+struct KillsGroup(tokio::process::Child);
+
+impl Drop for KillsGroup {
+    fn drop(&mut self) {
+        kill_group(&self.0);
+    }
 }
 
 async fn output(
     mut command: tokio::process::Command,
+    ends_with_caller: bool,
+    bound: Duration,
+    bytes_max: u64,
+) -> io::Result<(Exit, Vec<u8>)> {
+    let mut child = command.spawn()?;
+    match ends_with_caller {
+        true => output_of(&mut KillsGroup(child).0, bound, bytes_max).await,
+        false => in_own_task(async move { output_of(&mut child, bound, bytes_max).await }).await,
+    }
+}
+
+async fn output_of(
+    child: &mut tokio::process::Child,
     bound: Duration,
     bytes_max: u64,
 ) -> io::Result<(Exit, Vec<u8>)> {
     use std::os::unix::process::ExitStatusExt;
-    let mut child = command.spawn()?;
     let (stdout, mut text) = (child.stdout.take(), Vec::new());
     let ended = async {
         if let Some(stdout) = stdout {
@@ -324,7 +346,7 @@ async fn output(
     let status = match tokio::time::timeout(bound, ended).await {
         Ok(status) => status?,
         Err(_) => {
-            kill_group(&child);
+            kill_group(child);
             match tokio::time::timeout(KILL_TIME, child.wait()).await {
                 Ok(ended) => drop(ended?),
                 Err(_) => tracing::warn!(
@@ -453,16 +475,49 @@ mod tests {
     async fn a_program_that_takes_too_long_is_killed_with_its_children() {
         let sh = |text: &str| Command::new("/bin/sh").args(["-c", text]);
         let check = async |text: &str, want| {
-            let got = run(&sh(text), &[("X".into(), "7".into())], Duration::from_secs(2)).await;
+            let limit = Duration::from_secs(if want == Exit::TimedOut { 2 } else { 20 });
+            let got = run(&sh(text), &[("X".into(), "7".into())], limit).await;
             assert_eq!(got.unwrap(), want, "{text}");
         };
         check("exit $X", Exit::Code(7)).await;
         check("kill -9 $$", Exit::Signal(9)).await;
         check("sleep 60 & wait", Exit::TimedOut).await;
         let written =
-            run_and_read(&sh("echo abcdef; exit 3"), &[], Duration::from_secs(2), 4).await;
+            run_and_read(&sh("echo abcdef; exit 3"), &[], Duration::from_secs(20), 4).await;
         assert_eq!(written.unwrap(), (Exit::Code(3), b"abcd".to_vec()));
         assert!(run(&Command::new("/no/such"), &[], Duration::from_secs(2)).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn a_programs_children_end_though_nobody_waits_for_it() {
+        for (ends_with_caller, bound_s) in [(true, 600), (false, 10)] {
+            let dir = tempfile::tempdir().unwrap();
+            let pid_file = dir.path().join("pid");
+            let script = format!("sleep 60 & echo $! > {}; wait", pid_file.display());
+            let shell =
+                Command { ends_with_caller, ..Command::new("/bin/sh").args(["-c", &script]) };
+            let started = async {
+                loop {
+                    let text = std::fs::read_to_string(&pid_file).unwrap_or_default();
+                    match text.trim().parse::<u32>() {
+                        Ok(pid) => break pid,
+                        Err(_) => tokio::time::sleep(Duration::from_millis(5)).await,
+                    }
+                }
+            };
+            let pid = tokio::select! {
+                biased;
+                pid = started => pid,
+                ended = run(&shell, &[], Duration::from_secs(bound_s)) => panic!("{ended:?}"),
+            };
+            let status = format!("/proc/{pid}/status");
+            let runs = || std::fs::read_to_string(&status).is_ok_and(|it| !it.contains("zombie"));
+            let end = tokio::time::Instant::now() + Duration::from_secs(30);
+            while runs() {
+                assert!(tokio::time::Instant::now() < end, "ends_with_caller: {ends_with_caller}");
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        }
     }
 
     /// Its arguments are those of a brick.

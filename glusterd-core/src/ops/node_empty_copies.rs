@@ -8,7 +8,7 @@
 use super::node::{LocalNode, unwritable};
 use super::node_locks::{GLUSTERFS, MOUNT_BOUND, make_mount_folder, unmount};
 use super::request::BlameEmpty;
-use crate::host::{Command, Host};
+use crate::host::{Command, Host, in_own_task};
 use crate::model::Refusal;
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,14 +55,12 @@ impl LocalNode {
             .args(["-l", &format!("{}/{}-{what}-mount.log", dirs.log, asked.volume)]);
         // In a task of its own: whoever gives up on the response must not leave a mount behind.
         let (host, asked) = (self.host.clone(), asked.clone());
-        let work = tokio::spawn(async move {
+        let work = in_own_task(async move {
             let done = blame(&host, client, &asked).await;
             let _kept_is_harmless = host.unlink(&path).await;
             done
         });
-        let done =
-            work.await.unwrap_or_else(|_| Err("Marking the new bricks was broken off".into()));
-        done.map_err(Refusal::staged)
+        work.await.map_err(Refusal::staged)
     }
 }
 

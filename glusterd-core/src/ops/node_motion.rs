@@ -46,7 +46,7 @@ impl LocalNode {
 
     pub(super) async fn resume_brick(&self, asked: &ResumeBrick) -> Result<(), Refusal> {
         let volume = VolumeName::parse(&asked.volume).ok_or_else(no_such_volume)?;
-        self.supervisor.resume_brick(&volume, &asked.path);
+        self.supervisor.resume_brick(&volume, &asked.path).await;
         self.start_late_bricks().await;
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use super::node::LocalNode;
 use super::request::{GetBrickRoot, SetRootAttributes};
-use crate::host::{BrickRoot, reason};
+use crate::host::{BrickRoot, in_own_task, reason};
 use crate::model::Refusal;
 use uuid::Uuid;
 
@@ -20,21 +20,23 @@ impl LocalNode {
         &self,
         asked: &SetRootAttributes,
     ) -> Result<(), Refusal> {
-        let SetRootAttributes { path, volume_id, attributes } = asked;
-        let _turn = self.marks.root_turns.take(path).await;
-        let former = self.host.replace_root(path, *volume_id, attributes).await.map_err(|error| {
-            Refusal::staged(format!("{path} does not take the owner, mode and access lists of the volume's root: {}", reason(&error)))
-        })?;
-        self.marks.former_roots.lock().insert((*volume_id, path.clone()), former);
-        Ok(())
+        let SetRootAttributes { path, volume_id, attributes } = asked.clone();
+        let turn = self.marks.root_turns.take(&path).await;
+        let (host, marks) = (self.host.clone(), self.marks.clone());
+        in_own_task(async move {
+            let _turn = turn;
+            let former = host.replace_root(&path, volume_id, &attributes).await.map_err(|error| {
+                Refusal::staged(format!("{path} does not take the owner, mode and access lists of the volume's root: {}", reason(&error)))
+            })?;
+            marks.former_roots.lock().insert((volume_id, path), former);
+            Ok(())
+        })
+        .await
     }
 
     /// For a folder that does not become a brick after all, while it has the mark: its next volume must not get this one's rights.
     pub(super) async fn restore_root(&self, volume_id: Uuid, path: &String) {
         let key = (volume_id, path.clone());
-        if !self.marks.former_roots.lock().contains_key(&key) {
-            return;
-        }
         let _turn = self.marks.root_turns.take(path).await;
         let Some(former) = self.marks.former_roots.lock().get(&key).cloned() else { return };
         if let Err(error) = self.host.replace_root(path, volume_id, &former).await {

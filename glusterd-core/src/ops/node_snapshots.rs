@@ -7,7 +7,7 @@ use super::node::{LocalNode, no_such_volume};
 use super::request::{GetSnapshotSpace, HoldWrites, PlanSnapshot, TakeSnapshot};
 use super::response::{BrickSpace, NodeStatus, PlannedBrick};
 use super::snapshot_work::SnapshotWork;
-use crate::host::{BrickPlace, Host, driver_of, plan_snapshot, snapshot_under};
+use crate::host::{BrickPlace, Host, driver_of, in_own_task, plan_snapshot, snapshot_under};
 use crate::model::{Brick, Refusal, Volume, is_in_snapshot_mounts};
 use crate::store::View;
 use crate::supervise::{BarrierError, Supervisor};
@@ -62,7 +62,7 @@ impl LocalNode {
         match asked.on {
             true => held.hold().await.map_err(Refusal::staged),
             false => {
-                let in_time = held.let_go().await;
+                let in_time = in_own_task(async move { held.let_go().await }).await;
                 self.finish_snapshots(asked.snapshot).await;
                 let late = || Refusal::staged("Writes could not be held back long enough");
                 in_time.then_some(()).ok_or_else(late)
@@ -153,12 +153,11 @@ impl LocalNode {
         // A driver may mount something for its look and has to unmount it, also if the caller has hung up. With the turn such
         // callers leave one look behind at most.
         let (host, turn) = (self.host.clone(), self.snapshot_work.turns.take(&volume.id.0).await);
-        let look = tokio::spawn(async move {
+        let look = in_own_task(async move {
             let _turn = turn;
             join_all(bricks.iter().map(|brick| space_of(&*host, brick))).await
         });
-        let found = look.await.map_err(|error| Refusal::staged(error.to_string()))?;
-        Ok(found.into_iter().flatten().collect())
+        Ok(look.await.into_iter().flatten().collect())
     }
 }
 

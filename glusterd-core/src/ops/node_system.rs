@@ -5,7 +5,7 @@
 
 use super::node::LocalNode;
 use super::request::{RunProgram, SharedFile};
-use crate::host::{Command, Exit, library_folder, reason};
+use crate::host::{Command, Exit, in_own_task, library_folder, reason};
 use crate::model::Refusal;
 use std::io::ErrorKind;
 use std::path::{Component, Path};
@@ -37,12 +37,17 @@ impl LocalNode {
         let missing = || Refusal::staged(format!("gsync peer_{program} command not found."));
         let path = found.filter(|_| !program.contains('/')).ok_or_else(missing)?;
         let command = Command::new(path).args(arguments.iter().cloned());
-        let output = self.host.output(&command, PROGRAM_BOUND, OUTPUT_BYTES_MAX).await;
-        // `peer_mountbroker.py` lets a group write there, which has only to read.
-        let sessions = format!("{}/geo-replication", self.host.dirs().work);
-        if let Err(error) = self.host.make_folder_of_root(&sessions).await {
-            tracing::warn!(path = sessions, %error, "others may be able to exchange what lies there");
-        }
+        let host = self.host.clone();
+        let output = in_own_task(async move {
+            let output = host.output(&command, PROGRAM_BOUND, OUTPUT_BYTES_MAX).await;
+            // `peer_mountbroker.py` lets a group write there, which has only to read.
+            let sessions = format!("{}/geo-replication", host.dirs().work);
+            if let Err(error) = host.make_folder_of_root(&sessions).await {
+                tracing::warn!(path = sessions, %error, "others may be able to exchange what lies there");
+            }
+            output
+        })
+        .await;
         let why = match output {
             Ok((exit, text)) if exit.is_success() => {
                 return Ok(String::from_utf8_lossy(&text).into_owned());

@@ -6,6 +6,7 @@
 
 use super::node::LocalNode;
 use super::request::RemoveUnowned;
+use crate::host::in_own_task;
 use crate::model::{Brick, Refusal, UnownedBricks, VolumeName};
 use crate::store::records;
 use crate::store::{CommitError, Edit, Store, VersionedView, View};
@@ -56,8 +57,7 @@ impl LocalNode {
     /// Removes this node's part of what nobody has, and writes that down while others go on.
     pub(super) async fn remove_unowned(&self, asked: &RemoveUnowned) -> Result<(), Refusal> {
         drop(self.store.wait_for(Revision(asked.since), OWN_CHANGE).await);
-        let turn = self.snapshot_work.turns.take(&asked.id).await;
-        let kept = self.remove_bricks(asked.id).await.map_err(Refusal::staged)?;
+        let (kept, turn) = self.remove_bricks(asked.id).await.map_err(Refusal::staged)?;
         tokio::spawn(write_removed(self.store.clone(), asked.id, kept, turn));
         Ok(())
     }
@@ -67,13 +67,14 @@ impl LocalNode {
     /// # Errors
     /// A text for the log.
     pub async fn clean_up(&self, id: Uuid) -> Result<(), String> {
-        let turn = self.snapshot_work.turns.take(&id).await;
-        let kept = self.remove_bricks(id).await?;
+        let (kept, turn) = self.remove_bricks(id).await?;
         write_removed(self.store.clone(), id, kept, turn).await;
         Ok(())
     }
 
-    async fn remove_bricks(&self, id: Uuid) -> Result<KeptBricks, String> {
+    /// Returns the record's turn too, for writing down what was done.
+    async fn remove_bricks(&self, id: Uuid) -> Result<(KeptBricks, OwnedMutexGuard<()>), String> {
+        let turn = self.snapshot_work.turns.take(&id).await;
         let view = self.store.view();
         let unowned = view.unowned.get(&id).filter(|unowned| unowned.are_to_go());
         // A store that was set back may say so of bricks that this node serves.
@@ -91,10 +92,13 @@ impl LocalNode {
                 brick.spec()
             ));
         }
-        match unowned.filter(|unowned| unowned.are_on(view.me)) {
-            Some(unowned) => self.supervisor.remove_bricks(&view, unowned).await,
-            None => Ok(KeptBricks::new()),
-        }
+        let Some(unowned) = unowned.filter(|unowned| unowned.are_on(view.me)).cloned() else {
+            return Ok((KeptBricks::new(), turn));
+        };
+        let (supervisor, view) = (self.supervisor.clone(), view.clone());
+        // A driver may mount something for it and has to unmount that.
+        in_own_task(async move { Ok((supervisor.remove_bricks(&view, &unowned).await?, turn)) })
+            .await
     }
 }
 

@@ -7,7 +7,7 @@ use super::brick::{self, Move};
 use super::record::{BrickKey, BrickRecord, BrickRecords, BrickRetry, State};
 use super::service::has_bitrot;
 use super::supervisor::Supervisor;
-use crate::host::OperatorEvent;
+use crate::host::{OperatorEvent, in_own_task};
 use crate::model::{Brick, Volume, VolumeName};
 use crate::store::View;
 use futures_util::future::join_all;
@@ -59,26 +59,32 @@ impl Supervisor {
         volume: &VolumeName,
         path: &str,
     ) -> Result<(), String> {
+        let turn = self.turns.take(volume).await;
         // An administrator has stopped it, and may be pulling its disk.
         if self.is_retired(path) {
             return Ok(());
         }
-        self.retire_brick(view, volume, path).await?;
-        let again = Instant::now() + REPLACED_MAX;
-        let retry = BrickRetry { failures: 0, again, why: String::new(), is_suspended: true };
-        self.change_brick(&BrickKey::new(volume, path), |record| {
+        let suspend = |record: &mut BrickRecord| {
+            let again = Instant::now() + REPLACED_MAX;
+            let retry = BrickRetry { failures: 0, again, why: String::new(), is_suspended: true };
             (record.retry, record.is_retired) = (Some(retry), false);
-        });
-        Ok(())
+        };
+        self.take_down(turn, view, BrickKey::new(volume, path), suspend).await
     }
 
-    /// The suspended brick's next try is due at once.
-    pub fn resume_brick(&self, volume: &VolumeName, path: &str) {
-        if let Some(record) = self.bricks.lock().get_mut(&BrickKey::new(volume, path))
-            && let Some(retry) = &mut record.retry
-        {
-            (retry.again, retry.is_suspended) = (Instant::now(), false);
-        }
+    /// The suspended brick's next try is due as soon as it has stopped.
+    pub async fn resume_brick(self: &Arc<Supervisor>, volume: &VolumeName, path: &str) {
+        let (supervisor, key) = (self.clone(), BrickKey::new(volume, path));
+        in_own_task(async move {
+            // Turns are given in order, so this does not undo a later suspension.
+            let _turn = supervisor.turns.take(&key.volume).await;
+            if let Some(record) = supervisor.bricks.lock().get_mut(&key)
+                && let Some(retry) = &mut record.retry
+            {
+                (retry.again, retry.is_suspended) = (Instant::now(), false);
+            }
+        })
+        .await;
     }
 
     pub fn has_suspended_bricks(&self) -> bool {

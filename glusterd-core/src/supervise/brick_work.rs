@@ -11,7 +11,7 @@ use super::record::{BrickKey, BrickRecord, Running, State, bricks_of};
 use super::service::has_bitrot;
 use super::supervisor::Supervisor;
 use crate::host::OperatorEvent;
-use crate::model::{Brick, CONFIRMATION_TIME, Volume, VolumeName};
+use crate::model::{Brick, Volume, VolumeName};
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
 use crate::rpc::client::CallError;
@@ -230,7 +230,11 @@ impl Supervisor {
         Ok(Running { pid: process.pid, port, socket, is_multiplexing: brick::multiplexed(view) })
     }
 
-    async fn stop_brick(self: &Arc<Supervisor>, view: &View, key: &BrickKey) -> Result<(), String> {
+    pub(super) async fn stop_brick(
+        self: &Arc<Supervisor>,
+        view: &View,
+        key: &BrickKey,
+    ) -> Result<(), String> {
         let known = self.bricks.lock().get(key).cloned();
         let Some(record) = known else { return self.stop_stray(view, key).await };
         if let Some(running) = record.state.running() {
@@ -266,45 +270,6 @@ impl Supervisor {
         self.processes_changed();
         self.unlink(&record.pid_file).await;
         Ok(())
-    }
-
-    /// Stops one brick of a started volume; it stays down until its epoch grows, or the daemon is
-    /// a new one.
-    ///
-    /// # Errors
-    /// A text for the log.
-    pub async fn retire_brick(
-        self: &Arc<Supervisor>,
-        view: &View,
-        volume: &VolumeName,
-        path: &str,
-    ) -> Result<(), String> {
-        let key = &BrickKey::new(volume, path);
-        let _turn = self.turns.take(&key.volume).await;
-        self.stop_brick(view, key).await?;
-        self.change_brick(key, |record| {
-            (record.state, record.retry, record.is_retired) = (State::Dead, None, true);
-        });
-        Ok(())
-    }
-
-    /// Notes that an administrator is warned of the brick's stop, unless that has just happened: then it is confirmed.
-    pub fn confirm_stop(&self, volume: &VolumeName, path: &str) -> bool {
-        let mut warned = self.warned_stops.lock();
-        warned.retain(|_, at| at.elapsed() < CONFIRMATION_TIME);
-        let key = BrickKey::new(volume, path);
-        let is_confirmed = warned.remove(&key).is_some();
-        if !is_confirmed {
-            warned.insert(key, tokio::time::Instant::now());
-        }
-        is_confirmed
-    }
-
-    /// Whether the brick is down because [`Supervisor::retire_brick`] has stopped it.
-    pub fn is_retired(&self, path: &str) -> bool {
-        let bricks = self.bricks.lock();
-        let mut at_path = bricks.iter().filter(|(key, _)| key.path == path);
-        at_path.any(|(_, record)| record.is_retired && record.state == State::Dead)
     }
 
     /// Ends one brick: the process, or in a shared process this brick alone.

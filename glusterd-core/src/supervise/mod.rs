@@ -44,6 +44,7 @@ mod replication_silence;
 mod replication_status;
 mod replication_trouble;
 mod replication_work;
+mod retired;
 mod rsync;
 #[cfg(test)]
 pub(crate) mod sample;

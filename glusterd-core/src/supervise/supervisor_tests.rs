@@ -535,7 +535,7 @@ async fn a_suspended_brick_comes_back_unless_another_takes_its_place() {
     };
     let all = ["v:/bricks/a", "v:/bricks/b", "v:glustershd"];
     suspend().await;
-    node.supervisor.resume_brick(&name("v"), "/bricks/a");
+    node.supervisor.resume_brick(&name("v"), "/bricks/a").await;
     node.supervisor.retry_bricks(|| Arc::new(node.view.clone())).await;
     assert_eq!(node.running(), all);
 
@@ -551,9 +551,30 @@ async fn a_suspended_brick_comes_back_unless_another_takes_its_place() {
 
     node.supervisor.retire_brick(&node.view, &name("v"), "/bricks/a").await.unwrap();
     suspend().await;
-    node.supervisor.resume_brick(&name("v"), "/bricks/a");
+    node.supervisor.resume_brick(&name("v"), "/bricks/a").await;
     node.supervisor.retry_bricks(|| Arc::new(node.view.clone())).await;
     assert_eq!(node.running(), all[1..], "an administrator has stopped it");
+}
+
+/// The command's time runs out while a brick is slow to end.
+#[tokio::test(start_paused = true)]
+async fn a_stop_that_nobody_waits_for_is_finished_and_can_be_taken_back() {
+    let node = SupervisedNode::new(vec![volume("v", &["/bricks/a"])]).await;
+    node.converge().await;
+    let (all, v, patience) = (node.running(), name("v"), Duration::from_millis(10));
+    node.host.set_faults(Faults { ignores_term: true, ..Faults::default() });
+    let suspend = node.supervisor.suspend_brick(&node.view, &v, "/bricks/a");
+    assert!(tokio::time::timeout(patience, suspend).await.is_err());
+    let resume = async { node.supervisor.resume_brick(&v, "/bricks/a").await };
+    let _given_up = tokio::time::timeout(patience, resume).await;
+    tokio::time::sleep(REPLACED_MAX / 2).await;
+    assert_eq!(node.supervisor.retry_bricks(|| Arc::new(node.view.clone())).await, [name("v")]);
+    assert_eq!(node.running(), all);
+
+    let retire = node.supervisor.retire_brick(&node.view, &v, "/bricks/a");
+    assert!(tokio::time::timeout(patience, retire).await.is_err());
+    tokio::time::sleep(REPLACED_MAX).await;
+    assert!(node.supervisor.is_retired("/bricks/a"));
 }
 
 /// Whatever fails on the way: a forced start with a healthy machine brings everything up, and a stop
