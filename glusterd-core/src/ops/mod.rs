@@ -44,6 +44,7 @@ mod node_names;
 mod node_needs;
 mod node_peers;
 mod node_quota;
+mod node_quota_crawl;
 mod node_replication;
 mod node_root_attributes;
 mod node_roots;

@@ -1,20 +1,19 @@
-//! Quota on this node: limits set through short-lived mounts, and the crawl over local bricks.
+//! Quota on this node: limits set through short-lived mounts.
 //!
 //! Whoever writes through quota's own client is bound by no quota and no lock, so no other user may get there: the mounts
 //! lie in hidden folders, and where stock has them is a link for root's CLI.
 //!
-//! Attributes of limits are written through a client, so that every brick gets them. The crawl makes
-//! the marker translator see each file once; it goes on by itself, nobody waits for it.
+//! Attributes of limits are written through a client, so that every brick gets them.
 //!
-//! Facts: glusterd-quota.c:250-480 (crawl), 780-850 and 1160-1260 (limits), 1770-1850 (ids), 1930-2020
+//! Facts: glusterd-quota.c:780-850 and 1160-1260 (limits), 1770-1850 (ids), 1930-2020
 //! (mounts) (v10.3).
 
 use super::node::{LocalNode, no_such_volume};
 use super::node_locks::{GLUSTERFS, MOUNT_BOUND, make_mount_folder, remove_mount_folder};
 use super::quota::{QuotaStep, QuotaUsage, limit_attribute};
 use super::quota_usage::read_all;
-use crate::host::{Command, Host, Process, ProcessRef, reason};
-use crate::model::{Brick, Refusal, Volume, VolumeName, strip_dash_path};
+use crate::host::{Command, Host, Process, ProcessRef, in_own_task, reason};
+use crate::model::{Refusal, Volume, VolumeName};
 use crate::supervise::server_port;
 use std::io;
 use std::pin::pin;
@@ -29,21 +28,12 @@ const LIST_BOUND: Duration = Duration::from_secs(600);
 const LIST_TURN: Duration = Duration::from_secs(5);
 /// Begins the names of hidden folders.
 const HIDDEN: &str = "quota-mount.";
-/// Processes follow a change within seconds; a crawl without them would count nothing.
-const CHANGE_BOUND: Duration = Duration::from_secs(60);
 
 /// The purpose of the mount through which the daemon itself reads limits.
 const USAGE: &str = "usage";
 
-/// Tell translators that this client is quota's own (glusterfs.h).
+/// Tells translators that this client is quota's own (glusterfs.h).
 const MOUNT_CLIENT: &str = "-5";
-const CRAWL_CLIENT: &str = "-100";
-
-/// Ends the crawl whose number stands in the file. The file outlasts the crawl and boots, so the process has to name it in its environment.
-const END: &str = r#"p=$(cat "$0" 2>/dev/null) && [ "$p" -gt 1 ] && grep -qzxF "QUOTA_CRAWL=$0" /proc/$p/environ && kill -9 "$p"; rm -f "$0""#;
-
-/// From inside the mount, which ends with its last user: this shell turned into `find`.
-const CRAWL: &str = r#"cd "$0" || exit 1; echo $$ >"$1"; export QUOTA_CRAWL="$1"; /bin/umount -l "$0"; rmdir "$0" "${0%/*}"; shift; exec /usr/bin/find . -exec "$@" {} ';'"#;
 
 /// The attribute: both numbers big-endian.
 fn limit_bytes(hard: i64, soft: i64) -> [u8; 16] {
@@ -103,7 +93,7 @@ impl LocalNode {
         ids
     }
 
-    fn volfile_server(&self) -> String {
+    pub(super) fn volfile_server(&self) -> String {
         self.bind_address.clone().unwrap_or_else(|| "localhost".to_owned())
     }
 
@@ -111,26 +101,30 @@ impl LocalNode {
     /// their mounts at one place, so the next one waits for that.
     async fn mount_for_list(&self, volume: &VolumeName) -> Result<(), Refusal> {
         let (host, turns) = (self.host.clone(), self.quota_turns.clone());
-        let turn = turns.take(&quota_mount_dir(&host, volume, "list")).await;
-        let dir = quota_mount(&host, &self.volfile_server(), volume, "list").await?;
-        let hidden = host.link_of_root(&dir).await.unwrap_or_default();
-        let client = host.process_of(&mount_pid_file(&host, &dir)).await;
-        tokio::spawn(async move {
-            let mut ended = pin!(await_client(&*host, client));
-            let _turn = match tokio::time::timeout(LIST_TURN, &mut ended).await {
-                Ok(()) => turn,
-                Err(_) => {
-                    drop(turn);
-                    ended.await;
-                    turns.take(&dir).await
+        let (server, volume) = (self.volfile_server(), volume.clone());
+        let turn = turns.take(&quota_mount_dir(&host, &volume, "list")).await;
+        in_own_task(async move {
+            let dir = quota_mount(&host, &server, &volume, "list").await?;
+            let hidden = host.link_of_root(&dir).await.unwrap_or_default();
+            let client = host.process_of(&mount_pid_file(&host, &dir)).await;
+            tokio::spawn(async move {
+                let mut ended = pin!(await_client(&*host, client));
+                let _turn = match tokio::time::timeout(LIST_TURN, &mut ended).await {
+                    Ok(()) => turn,
+                    Err(_) => {
+                        drop(turn);
+                        ended.await;
+                        turns.take(&dir).await
+                    }
+                };
+                // A later command may have mounted anew.
+                if host.link_of_root(&dir).await.is_ok_and(|now| now == hidden) {
+                    end_mount(&host, &dir).await;
                 }
-            };
-            // A later command may have mounted anew.
-            if host.link_of_root(&dir).await.is_ok_and(|now| now == hidden) {
-                end_mount(&host, &dir).await;
-            }
-        });
-        Ok(())
+            });
+            Ok(())
+        })
+        .await
     }
 
     pub(super) async fn quota_usage(&self, volume: &str) -> Result<Vec<QuotaUsage>, Refusal> {
@@ -138,7 +132,7 @@ impl LocalNode {
         static READER: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
         let volume = self.store.view().volume(volume).cloned().ok_or_else(no_such_volume)?;
         let (host, server, turn) = (self.host.clone(), self.volfile_server(), READER.lock().await);
-        let work = tokio::spawn(async move {
+        in_own_task(async move {
             let dir = quota_mount(&host, &server, &volume.name, USAGE).await?;
             let read =
                 tokio::time::timeout(CALL_BOUND, read_all(&*host, &dir, &volume.quota.limits))
@@ -147,56 +141,28 @@ impl LocalNode {
             drop(turn);
             read.unwrap_or_else(|_| Err("The volume did not answer in time".into()))
                 .map_err(Refusal::staged)
-        });
-        work.await.unwrap_or_else(|_| Err(Refusal::staged("Reading the limits was broken off")))
+        })
+        .await
     }
 
     async fn change_limit(&self, volume: &VolumeName, step: QuotaStep) -> Result<(), Refusal> {
-        let dir = quota_mount(&self.host, &self.volfile_server(), volume, "limit").await?;
-        let host = self.host.clone();
-        // In a task of its own: whoever gives up on the response must not leave a mount behind.
-        let work = tokio::spawn(async move {
-            let changed = tokio::time::timeout(CALL_BOUND, change(&host, &dir, &step)).await;
+        let (host, server, volume) = (self.host.clone(), self.volfile_server(), volume.clone());
+        let turn = self.quota_turns.take(&quota_mount_dir(&host, &volume, "limit")).await;
+        // Whoever gives up on the response must not leave a mount behind, nor a limit that the volume does not list.
+        let (has_caller, _caller) = tokio::sync::oneshot::channel::<()>();
+        in_own_task(async move {
+            let _turn = turn;
+            let dir = quota_mount(&host, &server, &volume, "limit").await?;
+            let changed = match has_caller.is_closed() {
+                true => None,
+                false => tokio::time::timeout(CALL_BOUND, change(&host, &dir, &step)).await.ok(),
+            };
             end_mount(&host, &dir).await;
-            changed.unwrap_or_else(|_| Err("The volume did not answer in time".into()))
-        });
-        let done = work.await.unwrap_or_else(|_| Err("Setting the limit was broken off".into()));
-        done.map_err(Refusal::staged)
-    }
-
-    /// Waits for the change it belongs to, then sets off one visit a brick.
-    fn crawl(&self, volume: Arc<Volume>, enabled: bool) {
-        let server = self.volfile_server();
-        let (host, store, me) = (self.host.clone(), self.store.clone(), self.me());
-        let (converger, turns) = (self.converger.clone(), self.quota_turns.clone());
-        tokio::spawn(async move {
-            let name = volume.name.clone();
-            let mut views = store.subscribe();
-            let is_so = |versioned: &crate::store::VersionedView| {
-                let volume = versioned.view.volumes.get(&name);
-                volume.is_none_or(|v| (v.options.flag("features.quota") == Some(true)) == enabled)
-            };
-            let ready = async {
-                let revision =
-                    views.wait_for(is_so).await.map(|versioned| versioned.view.revision).ok()?;
-                let mut progress = converger.progress();
-                let names = [name.clone()];
-                progress.wait_for(|p| p.reached(revision, &names)).await.ok().map(drop)
-            };
-            if tokio::time::timeout(CHANGE_BOUND, ready).await.ok().flatten().is_none() {
-                tracing::warn!(%name, "the volume's processes are late: its files are visited anyway");
-            }
-            let _turn = turns.take(&host.dirs().volume(&name)).await;
-            for (_, brick) in volume.local_bricks(me) {
-                // A late clean-up would end the count of a quota that is on again.
-                if !is_so(&store.versioned_view()) {
-                    return tracing::info!(%name, "quota is not as that command has wanted it: no more files are visited");
-                }
-                if let Err(error) = crawl_brick(&host, &server, &volume, brick, enabled).await {
-                    tracing::warn!(path = brick.path, %error, "quota's visit of a brick failed");
-                }
-            }
-        });
+            changed
+                .unwrap_or_else(|| Err("The volume did not answer in time".into()))
+                .map_err(Refusal::staged)
+        })
+        .await
     }
 }
 
@@ -318,79 +284,9 @@ async fn await_client(host: &dyn Host, client: Option<Process>) {
     host.exited(&ProcessRef { pid: client.pid, marker }, Some(LIST_BOUND)).await;
 }
 
-async fn crawl_brick(
-    host: &Arc<dyn Host>,
-    server: &str,
-    volume: &Volume,
-    brick: &Brick,
-    enabled: bool,
-) -> io::Result<()> {
-    let dirs = host.dirs();
-    let stem = strip_dash_path(&brick.path);
-    let logs = format!("{}/quota_crawl", dirs.log);
-    let pids = |kind: &str| format!("{}/run/quota/{kind}", dirs.volume(&volume.name));
-    let (temporary, own) = (dirs.temporary(), if enabled { "enable" } else { "disable" });
-    host.make_folder_of_root(&temporary).await?;
-    for dir in [&logs, &pids(own)] {
-        host.make_dirs(dir).await?;
-    }
-    // The files may go on being cleaned while they are counted anew, but not the other way round.
-    for kind in if enabled { &["enable"][..] } else { &["enable", "disable"] } {
-        let pid_file = format!("{}/{stem}.pid", pids(kind));
-        host.run(&Command::new("/bin/sh").args(["-c", END, &pid_file]), MOUNT_BOUND).await?;
-    }
-    let mount = make_mount_folder(host, &format!("{temporary}/mnt")).await?;
-    let id = format!("client_per_brick/{}.client.{}.{stem}.vol", volume.name, brick.host);
-    let readdirp = if enabled { "--use-readdirp=yes" } else { "--use-readdirp=no" };
-    let client = Command::new(GLUSTERFS)
-        .args(["-s", server, "--volfile-id", &id, readdirp, "--client-pid", CRAWL_CLIENT])
-        // It reaches one brick alone, and must not count as a mount that lacks the others.
-        .args(["--process-name", "quota-crawl"])
-        .args(server_port())
-        .args(["-l", &format!("{logs}/{stem}.log"), &mount]);
-    let exit = host.run(&client, MOUNT_BOUND).await?;
-    if !exit.is_success() {
-        remove_mount_folder(host, &mount).await;
-        return Err(io::Error::other(format!("the client ended with {exit:?}")));
-    }
-    let visit: &[&str] = match enabled {
-        true => &["/usr/bin/stat"],
-        false => &["/usr/bin/setfattr", "-n", "glusterfs.quota-xattr-cleanup", "-v", "1"],
-    };
-    let pid_file = format!("{}/{stem}.pid", pids(own));
-    let find = Command::new("/bin/sh").args(["-c", CRAWL, &mount, &pid_file]);
-    host.spawn(&find.args(visit.iter().copied())).await
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_crawls_pid_file_ends_no_other_process() {
-        let folder = tempfile::tempdir().unwrap();
-        let (pid_file, stranger) = (folder.path().join("pid"), folder.path().join("find"));
-        std::os::unix::fs::symlink("/bin/sleep", &stranger).unwrap();
-        let is_ended = |crawl_of: &std::path::Path| {
-            let mut sleeper = std::process::Command::new(&stranger);
-            let mut child = sleeper.arg("60").env("QUOTA_CRAWL", crawl_of).spawn().unwrap();
-            // The kernel shows a new program's environment a moment after `spawn` has returned.
-            while std::fs::read(format!("/proc/{}/environ", child.id())).unwrap().is_empty() {
-                std::thread::sleep(Duration::from_millis(1));
-            }
-            std::fs::write(&pid_file, child.id().to_string()).unwrap();
-            std::process::Command::new("/bin/sh")
-                .args(["-c", END])
-                .arg(&pid_file)
-                .status()
-                .unwrap();
-            let pid = rustix::process::Pid::from_child(&child);
-            rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
-            std::os::unix::process::ExitStatusExt::signal(&child.wait().unwrap()) == Some(9)
-        };
-        assert!(is_ended(&pid_file));
-        assert!(!is_ended(&folder.path().join("other")));
-    }
 
     #[test]
     fn attributes_hold_both_limits() {
