@@ -6,8 +6,8 @@
 //!
 //! Facts: glusterd-quota.c:490-1380, 1597-1760, 2027-2190; glusterd-utils.c:12700-12830 (v10.3).
 
-use super::common::{self, CommandArgs, STAGING, all_done, done_here, some_holders};
-use crate::model::{LimitKind, QUOTA_LIMITS_MAX, QuotaLimit, Refusal, Volume};
+use super::common::{self, CommandArgs, PoolStatus, STAGING, all_done, done_here, some_holders};
+use crate::model::{Brick, LimitKind, QUOTA_LIMITS_MAX, QuotaLimit, Refusal, Volume};
 use crate::ops::{Access, ChangeQuota, Commit, Operation, PlanContext, QuotaStep};
 use crate::options::{self, OptionMap, number};
 use crate::rpc::Dict;
@@ -26,6 +26,8 @@ pub mod form {
     pub const REMOVE_OBJECTS: u32 = 14;
     pub const ENABLE_OBJECTS: u32 = 15;
 }
+
+const ROOT: Uuid = Uuid::from_u128(1);
 
 /// Names in texts, by number.
 const NAMES: [&str; 17] = [
@@ -188,7 +190,15 @@ impl QuotaCommand {
             Some((hard, soft)) => QuotaStep::SetLimit { path: path.clone(), objects, hard, soft },
             None => QuotaStep::RemoveLimit { path: path.clone(), objects, listed },
         };
+        let is_root = gfid == ROOT;
+        if is_root && !listed && !self.is_removal() {
+            refuse_unreached_set(cx, volume, "Nothing has been changed").await?;
+        }
+        // A limit that there is can be raised during an outage too.
         done_here(cx, self.step(step)).await?;
+        if is_root {
+            refuse_unreached_set(cx, volume, "The other bricks have the change").await?;
+        }
         for (at, gfid) in found.iter().enumerate() {
             reply.set_str(format!("gfid{at}"), gfid.to_string());
         }
@@ -256,6 +266,34 @@ fn one_gfid(found: &[Uuid], path: &str) -> Result<Uuid, Refusal> {
             "gfid mismatch between {first} and {other} for path {path}"
         ))),
         None => Ok(*first),
+    }
+}
+
+/// GlusterFS's client reports success for the root's attribute if any set takes it, and never gives it to the others. `state`: a
+/// sentence on what the command has done so far.
+async fn refuse_unreached_set(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    state: &str,
+) -> Result<(), Refusal> {
+    let mut sets = volume.bricks.chunks(volume.layout.leaf());
+    if sets.len() < 2 {
+        return Ok(());
+    }
+    let status =
+        PoolStatus::ask(cx, some_holders(cx.view, volume)?, volume.name.as_str(), false).await?;
+    let runs = |brick: &Brick| status.is_online(brick) == Some(true);
+    let takes_writes = |set: &[Brick]| {
+        volume.layout.has_client_quorum(&volume.options, &Vec::from_iter(set.iter().map(runs)))
+    };
+    match sets.find(|set| !takes_writes(set)).and_then(|set| set.iter().find(|brick| !runs(brick)))
+    {
+        None => Ok(()),
+        Some(brick) => Err(Refusal::staged(format!(
+            "Brick {} or its glusterd is down, and its set would never get this change of the limit on /. {state}. Repeat the \
+             command when the brick runs",
+            brick.spec()
+        ))),
     }
 }
 
