@@ -285,6 +285,8 @@ impl Operation for RemoveBrick {
                 refuse_late_first_set(cx, volume).await?;
                 let after = self.start(cx, volume, &leaving);
                 refuse_missing_mounts(cx, &after, "").await?;
+                // That may have waited for half a minute.
+                self.check_bricks(cx, volume, &leaving).await?;
                 after
             }
             RemovalAction::Commit => {
@@ -293,10 +295,15 @@ impl Operation for RemoveBrick {
                 for (text, at) in self.bricks.iter().zip(&leaving.positions) {
                     refuse_absent_node(cx.view, &volume.bricks[*at], text)?;
                 }
+                // Mounts that are waited for can still put files on the leaving bricks. The way around this refusal would switch
+                // the checks for such files off, so it comes last.
+                let cut_off = match refuse_cut_off_mounts(cx, volume, Some(FORCE_GOES_ON)).await {
+                    Ok(()) => refuse_mounts_of_absent_member(cx, volume).await,
+                    refused => refused,
+                };
                 refuse_unmoved_files(cx, volume, &leaving.positions).await?;
                 refuse_lost_attributes(cx, volume, &leaving.positions).await?;
-                refuse_cut_off_mounts(cx, volume, Some(FORCE_GOES_ON)).await?;
-                refuse_mounts_of_absent_member(cx, volume).await?;
+                cut_off?;
                 refuse_lost_votes(cx, volume, &leaving.positions).await?;
                 self.remove(volume, &leaving)
             }

@@ -284,7 +284,10 @@ impl ReplaceBrick {
         }
         let last = match self.resets() {
             true => mark_reset(cx, &after, old, placed, self.force()).await.map(|()| None)?,
-            false => mark_replacement(cx, &after, old, placed).await?,
+            false => {
+                let look_again = async { refuse_last_copies(cx, volume, &status, &[at]).await };
+                mark_replacement(cx, &after, old, placed, look_again).await?
+            }
         };
         let new_bricks = Some(JoiningBricks { volume: after.clone(), positions: [at].into() });
         Ok(Some(Commit { new_bricks, last, ..Commit::next_version(after) }))
@@ -350,6 +353,11 @@ impl Operation for ReplaceBrick {
 
     fn moves_files(&self) -> bool {
         !self.resets()
+    }
+
+    /// Its daemon may only be frozen, and is to stop the old brick.
+    fn needs_node_that_has_just_gone(&self) -> bool {
+        true
     }
 
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {

@@ -26,15 +26,17 @@ pub async fn mark_reset(
 }
 
 /// For a brick in another place than `old`. While an old copy runs it answers for the new one: healing finds it whole, and forgets what
-/// the new one lacks. If it cannot be stopped, this returns the commit's last step, which marks the new one once more.
+/// the new one lacks. If it cannot be stopped, this returns the commit's last step, which marks the new one once more. `look_again`
+/// is asked when the old copy has stopped: the others may have missed writes while the new one was marked.
 ///
 /// # Errors
-/// A node refuses, or does not respond.
+/// A node refuses or does not respond, or `look_again` refuses.
 pub async fn mark_replacement(
     cx: &PlanContext<'_>,
     after: &Volume,
     old: &Brick,
     placed: PlacedBrick,
+    look_again: impl Future<Output = Result<(), Refusal>>,
 ) -> Result<Option<(NodeRequest, String)>, Refusal> {
     let (is_copy, new) = (after.layout.kind == Kind::Replicate, placed.spec.clone());
     mark_new(cx, after, &[placed], is_copy, true).await?;
@@ -46,6 +48,9 @@ pub async fn mark_replacement(
         blame_new(cx, after, vec![], true).await?;
         suspend(cx, after, old).await?
     };
+    if is_stopped {
+        look_again.await?;
+    }
     blame_new(cx, after, vec![old.id.clone()], true).await?;
     if is_stopped {
         return Ok(None);

@@ -156,7 +156,7 @@ impl DaemonParts {
             host: host.clone(),
             supervisor: supervisor.clone(),
             converger: converger.clone(),
-            post_hooks: HookQueue::start(host.clone()),
+            hooks: HookQueue::start(host.clone()),
             clients: Arc::new(Connected(connections.clone())),
             marks: Arc::new(Marks::new(host.clone())),
             departures: Arc::default(),

@@ -8,6 +8,8 @@ use super::Host;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+use tracing::Instrument;
 
 /// Post scripts that may wait: one event each. A script that takes its full time for each of them
 /// would hold the queue for days; past this the newest is dropped with an error in the log.
@@ -90,23 +92,58 @@ fn is_script(name: &str) -> bool {
 /// Post scripts run here, in order, after the command has been answered.
 #[derive(Clone, Debug)]
 pub struct HookQueue {
-    queue: mpsc::Sender<HookRun>,
+    host: Arc<dyn Host>,
+    queue: mpsc::Sender<QueuedHooks>,
+}
+
+#[derive(Debug)]
+enum QueuedHooks {
+    Due(HookRun),
+    /// `pre` scripts that go on after their command has stopped waiting. Later `post` scripts must not overtake them.
+    Running(JoinHandle<()>),
+}
+
+/// Puts scripts into the queue that still run when it is dropped.
+struct AwaitedHooks<'q>(&'q HookQueue, Option<JoinHandle<()>>);
+
+impl Drop for AwaitedHooks<'_> {
+    fn drop(&mut self) {
+        if let Some(running) = self.1.take() {
+            tracing::warn!("pre hook scripts go on though their command has stopped waiting");
+            let _full_or_closed = self.0.queue.try_send(QueuedHooks::Running(running));
+        }
+    }
 }
 
 impl HookQueue {
     /// Starts the worker; it ends when the last handle is gone and the queue is empty.
     pub fn start(host: Arc<dyn Host>) -> HookQueue {
-        let (queue, mut runs) = mpsc::channel::<HookRun>(QUEUE_MAX);
+        let (queue, mut runs) = mpsc::channel(QUEUE_MAX);
+        let hooks = HookQueue { host: host.clone(), queue };
         tokio::spawn(async move {
             while let Some(run) = runs.recv().await {
-                host.run_hooks(&run).await;
+                match run {
+                    QueuedHooks::Due(run) => host.run_hooks(&run).await,
+                    QueuedHooks::Running(running) => drop(running.await),
+                }
             }
         });
-        HookQueue { queue }
+        hooks
+    }
+
+    /// Runs `pre` scripts at once, and all of them, also when the caller stops waiting.
+    pub async fn run_now(&self, run: HookRun) {
+        let host = self.host.clone();
+        let running = tokio::spawn(async move { host.run_hooks(&run).await }.in_current_span());
+        let mut awaited = AwaitedHooks(self, Some(running));
+        if let Some(running) = &mut awaited.1 {
+            drop(running.await);
+        }
+        awaited.1 = None;
     }
 
     pub fn push(&self, run: HookRun) {
-        if let Err(err) = self.queue.try_send(run) {
+        if let Err(err) = self.queue.try_send(QueuedHooks::Due(run)) {
             tracing::error!(%err, "hook scripts are not run");
         }
     }

@@ -162,7 +162,7 @@ impl Engine {
         };
         self.nodes.converge(&change, until).await;
         self.nodes.announce_growth(commit, until).await;
-        self.nodes.send_all(&commit.after_take_back, until).await;
+        self.nodes.undo(&commit.after_take_back, until).await;
         Ok(())
     }
 }
@@ -211,7 +211,7 @@ impl PoolNodes {
         }
         let can_go = self.send_all(&stop, until).await.is_empty() && are_empty().await;
         if !can_go {
-            self.send_all(&resume, until).await;
+            self.undo(&resume, until).await;
         }
         can_go
     }

@@ -227,6 +227,11 @@ pub trait Operation: Send + Sync {
         false
     }
 
+    /// Of a command that moves files: a node that has gone since it was given still counts as up, so that its silence is refused.
+    fn needs_node_that_has_just_gone(&self) -> bool {
+        false
+    }
+
     /// For a command that acts on bricks before its commit, or relies on which of them run: its volume's name, and the paths
     /// that it marks. No other command of the pool that locks one of them runs meanwhile.
     fn locks(&self) -> Vec<String> {

@@ -27,6 +27,10 @@ impl<C: Fn(&View) -> Result<(), Refusal> + Send + Sync> Operation for Conditiona
         self.operation.moves_files()
     }
 
+    fn needs_node_that_has_just_gone(&self) -> bool {
+        self.operation.needs_node_that_has_just_gone()
+    }
+
     fn locks(&self) -> Vec<String> {
         self.operation.locks()
     }

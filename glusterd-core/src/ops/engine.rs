@@ -3,7 +3,7 @@
 //! Bounded throughout: retries after a lost race, and the whole command by the time that the CLI waits.
 
 use super::brick_lock::BrickLock;
-use super::command::{Access, Commit, NodeInfo, NodeRequests, Operation, PlanContext};
+use super::command::{Access, NodeInfo, NodeRequests, Operation, PlanContext};
 use super::direct::DirectNodes;
 use super::mailbox::SESSION_BOUND;
 use super::node::CATCH_UP;
@@ -14,9 +14,8 @@ use super::refusals::{
     Away, busy, not_ready, refuse_beside_stock, refuse_without_quorum, refused, unreachable,
     with_exchange,
 };
-use super::request::NodeRequest;
 use crate::membership::{Trouble, settled_view};
-use crate::model::{NodeId, Refusal};
+use crate::model::Refusal;
 use crate::rpc::Dict;
 use crate::store::history::ChangeAuthor;
 use crate::store::{CommitError, Freshness, Readiness, Store, VersionedView, View};
@@ -34,8 +33,6 @@ const COMPARISON_TIMEOUT: Duration = Duration::from_secs(45);
 /// An event takes milliseconds.
 const NEWER_VIEW_TIMEOUT: Duration = Duration::from_secs(5);
 const CUT_OFF_PLANS_MAX: usize = 3;
-/// A command may have used up its time for a node that does not answer. The CLI waits ten seconds longer.
-const UNDO_TIME_MIN: Duration = Duration::from_secs(8);
 /// Losing a leader and finding another one takes less, on every service.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 /// For commands that meet the same one on another node: see [`Operation::tries_again`].
@@ -131,8 +128,7 @@ impl Engine {
         reply: &mut Dict,
     ) -> Result<String, Refusal> {
         let until = Instant::now() + time_for(op.patience(), reply);
-        let access = op.access();
-        let _turn = self.await_turn(&access, until).await?;
+        let _turn = self.await_turn(&op.access(), until).await?;
         let _lock = self.lock_bricks(&op.locks(), until).await?;
         let fresh = std::array::from_fn(|_| Uuid::new_v4());
         let direct = DirectNodes(&self.nodes);
@@ -140,11 +136,7 @@ impl Engine {
         let mut newest = if op.is_continuation() { None } else { self.caught_up(until).await };
         let (mut pre_hooks, begun, mut cut_off_plans) = (PreHooksRun::default(), Instant::now(), 0);
         loop {
-            let mut versioned = newest.take().unwrap_or_else(|| self.store.versioned_view());
-            if matches!(access, Access::Change(_)) {
-                versioned = self.changeable(versioned, until).await?;
-            }
-            self.admit(op, &access, &versioned.view, until).await?;
+            let versioned = self.admitted(op, newest.take(), until).await?;
             let mut cx = PlanContext::new(&versioned.view, &self.node, fresh, nodes, until);
             cx.begun = begun;
             let mut filled = reply.clone();
@@ -157,17 +149,24 @@ impl Engine {
                 Ok(Some(commit)) if !commit.is_note() => commit,
                 other => {
                     *reply = filled;
-                    self.undo(&undo, until).await;
+                    self.nodes.undo(&undo, until).await;
                     return other.map(|commit| commit.and_then(|it| it.note).unwrap_or_default());
                 }
             };
             if was_cut_off && !commit.edits.is_empty() {
-                self.undo(&undo, until).await;
+                self.nodes.undo(&undo, until).await;
                 cut_off_plans += 1;
                 newest = Some(self.after_outage(cut_off_plans, until).await?);
                 continue;
             }
-            match self.commit(author, &versioned, &commit, &mut pre_hooks, until).await {
+            let is_valid = self.nodes.pre_hooks(commit.hooks.as_ref(), &mut pre_hooks, until).await;
+            if !matches!(is_valid, Ok(true)) {
+                self.nodes.undo(&undo, until).await;
+                is_valid?;
+                continue;
+            }
+            let now = self.nodes.local.host.unix_time_s();
+            match self.store.commit_noted(&versioned, &commit.edits, author, now).await {
                 Ok(revision) => {
                     *reply = filled;
                     return self
@@ -175,7 +174,7 @@ impl Engine {
                         .await;
                 }
                 Err(CommitError::Conflict) => {
-                    self.undo(&undo, until).await;
+                    self.nodes.undo(&undo, until).await;
                     if Instant::now() >= until {
                         return Err(busy());
                     }
@@ -183,7 +182,7 @@ impl Engine {
                 }
                 Err(error) => {
                     if matches!(error, CommitError::Refused(_)) {
-                        self.undo(&undo, until).await;
+                        self.nodes.undo(&undo, until).await;
                     }
                     return Err(refused(&error, self.away()));
                 }
@@ -205,22 +204,6 @@ impl Engine {
             current = self.caught_up(until).await;
         }
         current.ok_or_else(|| unreachable(self.away()))
-    }
-
-    /// Runs the `pre` hooks that have not run yet, and makes the change.
-    async fn commit(
-        &self,
-        author: &ChangeAuthor,
-        versioned: &VersionedView,
-        commit: &Commit,
-        pre_hooks: &mut PreHooksRun,
-        until: Instant,
-    ) -> Result<coord_api::Revision, CommitError> {
-        if let Some(hooks) = &commit.hooks {
-            self.nodes.pre_hooks(hooks, pre_hooks, until).await;
-        }
-        let now = self.nodes.local.host.unix_time_s();
-        self.store.commit_noted(versioned, &commit.edits, author, now).await
     }
 
     /// Waits until the command may begin; others on its volume wait while the result lives.
@@ -269,20 +252,32 @@ impl Engine {
         Err(unreachable(self.away()))
     }
 
-    /// Refuses what the state of the pool's members does not allow.
-    async fn admit(
+    /// The view for a plan, unless the state of the pool's members does not allow the command. `newest`: one that was just read.
+    async fn admitted(
         &self,
         op: &dyn Operation,
-        access: &Access,
-        view: &View,
+        mut newest: Option<VersionedView>,
         until: Instant,
-    ) -> Result<(), Refusal> {
-        refuse_without_quorum(op, access, view)?;
-        if !op.moves_files() {
-            return Ok(());
+    ) -> Result<VersionedView, Refusal> {
+        let access = op.access();
+        loop {
+            let mut versioned = newest.take().unwrap_or_else(|| self.store.versioned_view());
+            if matches!(access, Access::Change(_)) {
+                versioned = self.changeable(versioned, until).await?;
+            }
+            let view = &versioned.view;
+            refuse_without_quorum(op, &access, view)?;
+            if !op.moves_files() {
+                return Ok(versioned);
+            }
+            refuse_beside_stock(&self.store.stock_members.names(view))?;
+            self.nodes.refuse_beside_members_behind(view, until).await?;
+            // A node may have gone while it was waited for, and such commands have checks of their own for nodes that are away.
+            let are_all_up = view.alive.is_subset(&self.store.view().alive);
+            if are_all_up || op.needs_node_that_has_just_gone() || Instant::now() >= until {
+                return Ok(versioned);
+            }
         }
-        refuse_beside_stock(&self.store.stock_members.names(view))?;
-        self.nodes.refuse_beside_members_behind(view, until).await
     }
 
     /// A view from which the configuration may be changed. A node that was detached while it was down is about to begin a new pool,
@@ -362,13 +357,6 @@ impl Engine {
         let well = health.wait_for(|health| *health == Health::Ok);
         tokio::time::timeout_at(until, well).await.ok()?.ok()?;
         self.store.wait_for(Revision(0), until.saturating_duration_since(Instant::now())).await
-    }
-
-    async fn undo(&self, undo: &[(NodeId, NodeRequest)], until: Instant) {
-        let until = until.max(Instant::now() + UNDO_TIME_MIN);
-        for (node, why) in self.nodes.send_all(undo, until).await {
-            tracing::warn!(?node, why, "what was done for a change that was not made stays");
-        }
     }
 
     /// Waits for the view that made a commit fail; its event may still be on the way. Not for long:

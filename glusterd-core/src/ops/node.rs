@@ -32,7 +32,7 @@ pub struct LocalNode {
     pub host: Arc<dyn Host>,
     pub supervisor: Arc<Supervisor>,
     pub converger: Arc<Converger>,
-    pub post_hooks: HookQueue,
+    pub hooks: HookQueue,
     pub clients: Arc<dyn Clients>,
     pub marks: Arc<Marks>,
     pub departures: Arc<Departures>,

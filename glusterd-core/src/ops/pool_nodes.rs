@@ -15,7 +15,11 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
+
+/// A command may have used up its time for a node that does not answer. The CLI waits ten seconds longer.
+const UNDO_TIME_MIN: Duration = Duration::from_secs(8);
 
 #[derive(Debug)]
 pub struct PoolNodes {
@@ -51,6 +55,14 @@ impl PoolNodes {
         let responses = self.send(requests, until).await;
         let nodes = requests.iter().map(|(node, _)| *node);
         nodes.zip(responses).filter_map(|(node, one)| Some((node, one.failure()?))).collect()
+    }
+
+    /// Sends requests that take back what nodes have done for a command, also when its time is over.
+    pub(super) async fn undo(&self, undo: &[(NodeId, NodeRequest)], until: Instant) {
+        let until = until.max(Instant::now() + UNDO_TIME_MIN);
+        for (node, why) in self.send_all(undo, until).await {
+            tracing::warn!(?node, why, "what was done for a change that was not made stays");
+        }
     }
 
     /// Waits until every node that is concerned and up has acted on the change; all other nodes than

@@ -1,6 +1,7 @@
 //! The packaged hook scripts do what they are for.
 
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::former_bricks::must;
 
 /// The script writes into /etc/fstab: each machine gets an /etc of its own.
 fn own_etc(field: &Field) {
@@ -119,5 +120,58 @@ fn a_node_whose_brick_does_not_start_runs_its_post_scripts() {
     field.must(1, "volume start v force");
     field.until("the script has run", SETTLE, |field| {
         field.node(2).sh("test -e /run/mark").exit == 0
+    });
+}
+
+fn install_pre(field: &Field, node: usize, event: &str, name: &str, script: &str) {
+    let file = format!("/var/lib/glusterd/hooks/1/{event}/pre/{name}");
+    must(
+        field.node(node),
+        &format!("printf '#!/bin/sh\\n%s\\n' '{script}' > {file} && chmod +x {file}"),
+    );
+}
+
+/// The copy that is to stay goes down and misses a file while a script runs.
+#[test]
+fn bricks_are_looked_at_again_after_a_slow_script() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 2 node{1,2}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let slow = "echo ran >> /run/asked; sleep 4; until [ -e /run/go ]; do sleep 0.1; done";
+    install_pre(&field, 1, "remove-brick", "S01slow", slow);
+    let remove = "volume remove-brick v replica 1 node1:/srv/b/v force";
+    let done = std::thread::scope(|scope| {
+        let removal = scope.spawn(|| field.gluster(1, remove));
+        field.until("the script runs", SETTLE, |it| it.node(1).sh("test -e /run/asked").exit == 0);
+        must(field.node(2), "pkill -9 -x glusterfsd");
+        field.until("a file is written", SETTLE, |it| {
+            it.client.sh("echo new | dd of=/mnt/m/f conv=fsync").exit == 0
+        });
+        must(field.node(1), "touch /run/go");
+        removal.join().unwrap()
+    });
+    assert!(done.exit != 0 && done.err.contains("node2:/srv/b/v"), "{done:?}");
+    assert!(field.must(1, "volume info v").contains("node1:/srv/b/v"));
+
+    field.must(1, "volume start v force");
+    super::thin_arbiter::heal(&field, 2);
+    field.must(1, remove);
+    assert_eq!(field.node(2).read("/srv/b/v/f"), "new\n");
+    assert_eq!(field.node(1).read("/run/asked"), "ran\nran\n", "once for each command");
+}
+
+#[test]
+fn the_scripts_after_one_that_outlasts_its_command_are_run() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    install_pre(&field, 2, "stop", "S01slow", "until [ -e /run/go ]; do sleep 0.1; done");
+    install_pre(&field, 2, "stop", "S02next", "touch /run/next");
+    // It waits for a minute.
+    field.must(1, "volume stop v");
+    must(field.node(2), "sleep 2; touch /run/go");
+    field.until("the next script has run", SETTLE, |it| {
+        it.node(2).sh("test -e /run/next").exit == 0
     });
 }

@@ -237,6 +237,18 @@ fn no_brick_is_replaced_that_a_mount_would_go_on_writing_to() {
     writer.end(&field.client);
 }
 
+/// The node's session ends while the command waits for it.
+#[test]
+fn no_brick_is_added_past_a_mount_whose_daemon_has_just_frozen() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    field.must(1, "volume create v node{1,2}:/srv/b/v force");
+    field.must(1, "volume start v");
+    assert_eq!(field.client.sh("mount -t glusterfs node3:/v /mnt/m && touch /mnt/m/a").exit, 0);
+    assert_eq!(field.node(3).sh("kill -STOP $(cat /run/glusterd.pid)").exit, 0);
+    let refused = field.gluster(1, "volume add-brick v node1:/srv/b/new force");
+    assert!(refused.exit != 0 && refused.err.contains("node3"), "{refused:?}");
+}
+
 #[test]
 fn a_stop_of_the_volume_does_not_hide_a_mount_that_would_miss_new_bricks() {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);

@@ -97,3 +97,84 @@ fn quota_of_two_volumes_is_counted_by_one_process() {
     assert!(field.must(2, "volume quota v list").contains("20.0MB"));
     assert_eq!(daemons(), ran);
 }
+
+/// Both bricks are new processes by then, which have met none of the files.
+#[test]
+fn quota_counts_former_files_also_of_a_brick_that_was_down_at_enable() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node{1,2}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let write = "mkdir /mnt/m/d && for i in $(seq 20); do head -c 1M /dev/zero > /mnt/m/d/$i || exit; done; umount /mnt/m";
+    assert_eq!(field.client.sh(write).exit, 0);
+    field.must(1, "volume stop v");
+    field.must(1, "volume start v");
+    let end_brick = || {
+        must(field.node(2), "pkill -9 -x glusterfsd");
+        field.until("the brick is down", SETTLE, |it| {
+            it.gluster(1, "volume status v node2:/srv/b/v").out.contains(" N ")
+        });
+    };
+    end_brick();
+    field.must(1, "volume quota v enable");
+    refused(&field, "volume quota v limit-usage / 100MB", "Nothing has been changed");
+    field.must(1, "volume start v force");
+    field.must(1, "volume quota v limit-usage / 100MB");
+    field.until("all files are counted", SETTLE, |it| {
+        it.gluster(1, "volume quota v list").out.contains(" 20.0MB ")
+    });
+    field.until("no mount is left", SETTLE, |it| {
+        it.node(2).sh("grep gluster/tmp /proc/mounts").exit != 0
+    });
+
+    end_brick();
+    refused(&field, "volume quota v limit-usage / 200MB", "The other bricks have the change");
+    field.must(1, "volume start v force");
+    field.must(1, "volume quota v limit-usage / 200MB");
+    let limit = "getfattr -n trusted.glusterfs.quota.limit-set.1 -e hex /srv/b/v";
+    assert!(field.node(2).sh(limit).out.contains("=0x000000000c800000"));
+}
+
+/// The copy that is to stay misses a file while the command mounts the volume.
+#[test]
+fn the_old_copy_is_looked_at_again_when_it_has_stopped() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 2 node{1,2}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.must(1, "volume set v cluster.self-heal-daemon off network.ping-timeout 5");
+    field.mount("v");
+    let slow = "touch /run/asked; until [ -e /run/go ]; do sleep 0.1; done";
+    field.node(1).intercept("/usr/sbin/glusterfsd", "client-pid", slow);
+    let replace = "volume replace-brick v node1:/srv/b/v node3:/srv/b/v commit force";
+    let done = std::thread::scope(|scope| {
+        let replacement = scope.spawn(|| field.gluster(1, replace));
+        field.until("the command mounts", SETTLE, |it| {
+            it.node(1).sh("test -e /run/asked").exit == 0
+        });
+        must(field.node(2), "pkill -STOP -x glusterfsd");
+        field.until("a file is written", SETTLE, |it| {
+            it.client.sh("echo new | dd of=/mnt/m/f conv=fsync").exit == 0
+        });
+        must(field.node(2), "pkill -CONT -x glusterfsd");
+        must(field.node(1), "touch /run/go");
+        replacement.join().unwrap()
+    });
+    assert!(done.exit != 0 && done.err.contains("not healed on node2"), "{done:?}");
+    await_bricks(&field, &[1, 2]);
+    field.until("the file is read", SETTLE, |it| it.client.sh("cat /mnt/m/f").out == "new\n");
+}
+
+/// It would remove attributes that the new count has set, and limits would then not hold for open files.
+#[test]
+fn quotas_clean_up_ends_when_quota_is_enabled_again() {
+    let field = with_mounted(COPIES);
+    field.must(1, "volume quota v enable");
+    field.node(2).intercept("/usr/bin/setfattr", "xattr-cleanup", "touch /run/asked; sleep 600");
+    field.must(1, "volume quota v disable");
+    field.until("the clean-up runs", SETTLE, |it| it.node(2).sh("test -e /run/asked").exit == 0);
+    let cleans =
+        |field: &Field| field.node(2).sh("pgrep -f '^/usr/bin/find.*xattr-cleanup'").exit == 0;
+    assert!(cleans(&field));
+    field.must(1, "volume quota v enable");
+    field.until("the clean-up has ended", SETTLE, |it| !cleans(it));
+}
