@@ -227,9 +227,14 @@ pub(super) async fn keep(
     machine(settings).write_synced(&decision, answer.as_bytes()).await.context(decision)?;
     let end = Instant::now() + PATIENCE;
     while undecided.exists() {
+        ensure!(
+            fs::read_to_string(&undecided).map_or(true, |now| now == text),
+            "there are other differences now, which 'glusterd coordinator keep' shows. The answer does not count for these, \
+             and may have been carried out for the former ones"
+        );
         if Instant::now() > end {
-            return Ok("Noted. It is carried out once glusterd runs here and reaches the \
-                       coordination service.\n"
+            return Ok("Noted. It is carried out once glusterd runs here and reaches the coordination service, unless the \
+                       differences are other ones by then. 'glusterd coordinator status' says whether this node still waits.\n"
                 .to_owned());
         }
         sleep(Duration::from_millis(100)).await;

@@ -23,6 +23,14 @@ pub(super) fn risks(files: &Volume, service: &Volume) -> String {
                 format!("takes {gone} out of the volume, with all files that only they have");
             told.push(risk_line(answer, &effect));
         }
+        let further = further_copies(kept, other).join(", ");
+        if !further.is_empty() {
+            let effect = format!(
+                "has {further} among the copies. A brick that the other side has removed is not healed of what it missed: clients \
+                 can read former contents until 'gluster volume reset-brick' has given it an empty folder"
+            );
+            told.push(risk_line(answer, &effect));
+        }
         if other.is_started() && !kept.is_started() {
             told.push(risk_line(answer, "stops the volume, and its clients fail"));
         }
@@ -46,6 +54,15 @@ pub(super) fn risks(files: &Volume, service: &Volume) -> String {
         }
     }
     told.concat()
+}
+
+/// Bricks of `kept` whose sets `other` has without them. They were added here or removed there: versions do not say which, since
+/// both sides may have gone on.
+fn further_copies(kept: &Volume, other: &Volume) -> Vec<String> {
+    let sets = kept.bricks.chunks(kept.layout.leaf());
+    let shared = sets.filter(|set| set.iter().any(|brick| other.has_brick_at(brick)));
+    let left = shared.flatten().filter(|brick| !other.has_brick_at(brick));
+    left.map(|brick| brick.spec().to_string()).collect()
 }
 
 /// The same of a volume that the side `without` lacks.
@@ -97,10 +114,16 @@ mod tests {
         for part in [
             "'keep service' takes h:/b out",
             "'keep service' stops",
+            "'keep files' has h:/b among the copies",
             "'keep service' changes features.shard from on",
         ] {
             assert!(told.contains(part), "{told}");
         }
-        assert!(!told.contains("keep files") && risks(&files, &files).is_empty(), "{told}");
+        assert!(
+            told.matches("keep files").count() == 1 && risks(&files, &files).is_empty(),
+            "{told}"
+        );
+        let without_copies = |volume| Volume { layout: crate::model::Layout::DISTRIBUTE, ..volume };
+        assert!(!risks(&without_copies(files), &without_copies(service)).contains("keep files"));
     }
 }

@@ -159,7 +159,7 @@ impl KeptVolumes {
                 "the coordination service has an earlier state of volume {name} (version {version}, \
                  here {}): its bricks stay as they are, and commands for it have no effect here. Restart glusterd here: then \
                  'glusterd coordinator keep' decides. 'gluster volume start {name} force', given twice, makes the earlier state count, \
-                 and ends the bricks that it lacks",
+                 ends the bricks that it lacks, and starts those that were removed since, with their former files",
                 kept.volume.version
             ),
         };

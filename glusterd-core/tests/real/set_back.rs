@@ -432,3 +432,28 @@ fn a_disk_that_was_replaced_at_its_path_is_not_served_again() {
     field.until("it runs", SETTLE, |_| node.sh("pgrep -c glusterfsd").out == "1\n");
     writer.end(&field.client);
 }
+
+/// Nothing notes on the other copies what a brick has missed that was no part of the volume.
+#[test]
+fn a_removed_copy_does_not_come_back_unannounced() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v");
+    field.must(1, "volume start v");
+    field.mount("v");
+    assert_eq!(field.client.sh("echo former > /mnt/m/f").exit, 0);
+    field.with_service_stopped("cp -a /run/etcd /run/backup");
+    let remove = "volume remove-brick v replica 2 node3:/srv/b/v force";
+    field.until(remove, SETTLE, |field| field.gluster(1, remove).exit == 0);
+    field.agree(&NODES).unwrap();
+    NODES.iter().for_each(|node| field.node(*node).end("TERM"));
+    field.with_service_stopped("rm -r /run/etcd && mv /run/backup /run/etcd");
+    field.each(&NODES, |node| field.start(node));
+    assert_eq!(field.client.sh("echo later > /mnt/m/f").exit, 0);
+    let refused = field.node(1).sh("glusterd coordinator keep service --yes");
+    let is_told = refused.err.contains("'keep service' has node3:/srv/b/v among the copies");
+    assert!(refused.exit != 0 && is_told, "{refused:?}");
+    assert_eq!(field.node(1).sh("glusterd coordinator keep files --yes --force").out, "Done.\n");
+    field.agree(&NODES).unwrap();
+    assert!(!field.must(3, "volume info v").contains("node3:"));
+    assert_eq!(field.client.sh("cat /mnt/m/f").out, "later\n");
+}

@@ -85,7 +85,14 @@ impl Walk {
                     let side = if self.seed.is_multiple_of(3) { "files" } else { "service" };
                     // The files may lack a volume that is started in the service.
                     let force = if side == "files" { " --force" } else { "" };
-                    self.must(node, &format!("glusterd coordinator keep {side} --yes{force}"));
+                    let kept = self
+                        .field
+                        .node(node)
+                        .sh(&format!("glusterd coordinator keep {side} --yes{force}"));
+                    assert!(
+                        kept.exit == 0 || kept.err.contains("other differences now"),
+                        "{kept:?}"
+                    );
                     self.acknowledged.was_decided();
                 }
                 Some(Remedy::Begin(at)) => {
