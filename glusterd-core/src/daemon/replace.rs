@@ -7,7 +7,7 @@ use crate::host::{Command, Dirs, Host, RealHost};
 use crate::rpc::Xdr;
 use crate::rpc::operate::{OperatorProc, ReplaceNodeReq};
 use crate::serve::replace_node::{AwaitedBricks, NodeReplacement, ReplaceFlags};
-use anyhow::bail;
+use anyhow::{bail, ensure};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -18,6 +18,9 @@ const LOOK: Duration = Duration::from_secs(5);
 const LOOKS: u32 = 8;
 /// Where nothing has changed for so many looks, files may be left that nobody heals.
 const LOOKS_UNCHANGED: u32 = 24;
+const NOT_KNOWN: &str = "It is not known whether the bricks are healed";
+const WAYS_ON: &str = "and give the command again. Or give the commands that it lists without --yes by hand, each when \
+                       'gluster volume heal VOLUME info' lists nothing";
 const GLUSTER: &str = "/usr/sbin/gluster";
 /// A look at every file that is left to heal.
 const SUMMARY_TIMEOUT: Duration = Duration::from_secs(100);
@@ -100,19 +103,25 @@ fn waiting<'f>(found: &'f [Finding], bricks: &[String]) -> Vec<&'f Finding> {
 /// That cannot be found out, or a brick that is to leave has files in split-brain.
 async fn healed(daemon: &RunningDaemon, awaited: &AwaitedBricks, json: bool) -> anyhow::Result<()> {
     let all = [&awaited.leaving[..], &awaited.joined[..]].concat();
-    let (mut whole, mut unchanged, mut last) = (0, 0, Vec::new());
+    let (mut whole, mut unchanged, mut unknown, mut last) = (0, 0, 0, Vec::new());
     while whole < LOOKS && !all.is_empty() {
         sleep(LOOK).await;
         let health: PoolHealth = from_json(&daemon.operate(OperatorProc::HEALTH, b"").await?)?;
-        let found = waiting(&health.findings, &all);
-        if found.is_empty() && health.may_omit_warning(HEAL_WAITS) {
-            bail!(
-                "It is not known whether the bricks are healed: 'glusterd health' has no room for {} of its findings. Mend some and give \
-                 the command again. Or give the commands that it lists without --yes by hand, each when 'gluster volume heal VOLUME \
-                 info' lists nothing",
-                health.more
-            );
+        if let Some(Finding { reason, .. }) = awaited.doubt(&health) {
+            (whole, unknown) = (0, unknown + 1);
+            ensure!(unknown < LOOKS_UNCHANGED, "{NOT_KNOWN}: {reason}. Mend that {WAYS_ON}");
+            if !json {
+                println!("waiting: {reason}");
+            }
+            continue;
         }
+        unknown = 0;
+        let found = waiting(&health.findings, &all);
+        ensure!(
+            !(found.is_empty() && health.may_omit_warning(HEAL_WAITS)),
+            "{NOT_KNOWN}: 'glusterd health' has no room for {} of its findings. Mend some {WAYS_ON}",
+            health.more
+        );
         whole = if found.is_empty() { whole + 1 } else { 0 };
         if let Some(first) = found.first().filter(|_| !json) {
             println!("healing: {}", first.reason);

@@ -21,6 +21,7 @@ impl AwaitedSince {
         let all = [&awaited.leaving[..], &awaited.joined[..]].concat();
         let is_waiting = |brick: &String| {
             health.may_omit_warning(HEAL_WAITS)
+                || awaited.doubt(health).is_some()
                 || health.findings.iter().any(|it| it.code == HEAL_WAITS && it.about == *brick)
         };
         let waiting: Vec<String> = all.iter().filter(|brick| is_waiting(brick)).cloned().collect();
@@ -50,7 +51,8 @@ mod tests {
         let bricks = |names: &[&str]| -> Vec<String> {
             names.iter().map(|name| (*name).to_owned()).collect()
         };
-        let joined = AwaitedBricks { joined: bricks(&["h:/a", "h:/b"]), ..Default::default() };
+        let sources = vec![vec![("h:/a".to_owned(), "h".to_owned())]];
+        let joined = AwaitedBricks { joined: bricks(&["h:/a", "h:/b"]), sources, leaving: vec![] };
         let (code, about) = ("heal-waits".to_owned(), "h:/b".to_owned());
         let findings = vec![Finding { code, about, ..Finding::default() }];
         let (found, none) =
@@ -63,6 +65,12 @@ mod tests {
         assert_eq!(since.unhealed(&joined, &none), joined.joined);
         advance(LASTING).await;
         assert!(since.unhealed(&joined, &none).is_empty());
+        let (code, about) = ("disk-silent".to_owned(), "h:/a".to_owned());
+        let silent = PoolHealth {
+            findings: vec![Finding { code, about, ..Finding::default() }],
+            ..PoolHealth::default()
+        };
+        assert_eq!(since.unhealed(&joined, &silent), joined.joined);
         let error = Finding { severity: Severity::Error, ..Finding::default() };
         let cut = PoolHealth { findings: vec![error], more: 1, ..none };
         assert_eq!(since.unhealed(&joined, &cut), joined.joined);

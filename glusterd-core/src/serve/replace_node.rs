@@ -5,6 +5,7 @@
 
 use super::commands::{Commands, GivenCommand};
 use crate::cli::REFUSES_ROOT_DEVICE;
+use crate::health::{Finding, PoolHealth};
 use crate::model::{Brick, Kind, Layout, NodeId, Refusal, SHARED_STORAGE, Volume, VolumeSnapshot};
 use crate::store::View;
 use crate::store::history::{ChangeAuthor, Difference, HistoryEntry};
@@ -32,6 +33,29 @@ pub struct AwaitedBricks {
     pub leaving: Vec<String>,
     /// The new node has a brick of the set, which is filled.
     pub joined: Vec<String>,
+    /// For each set of `joined`, the bricks that it had before, with the first names of their nodes.
+    #[serde(default)]
+    pub sources: Vec<Vec<(String, String)>>,
+}
+
+impl AwaitedBricks {
+    /// Why it is not known what is left to heal. What a new brick lacks is noted on the others of its set, and only their own nodes
+    /// tell of it, while their disks answer.
+    pub fn doubt<'f>(&self, health: &'f PoolHealth) -> Option<&'f Finding> {
+        let found = |codes: [&str; 2], about: &str| {
+            health.findings.iter().find(|it| codes.contains(&it.code.as_str()) && it.about == about)
+        };
+        let why_silent = |(brick, node): &(String, String)| {
+            found(["brick-down", "disk-silent"], brick)
+                .or_else(|| found(["node-away", "node-not-exchanged"], node))
+        };
+        let silent_set = self
+            .sources
+            .iter()
+            .find(|set| !set.is_empty() && set.iter().all(|it| why_silent(it).is_some()));
+        found(["coordination-away", "findings-outdated"], "")
+            .or_else(|| why_silent(silent_set?.first()?))
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, Deserialize, IntoParams)]
@@ -243,6 +267,11 @@ fn awaited(view: &View, old: &str, new: &str) -> AwaitedBricks {
             awaited.leaving.extend(names.filter(|_| is_up));
         } else if set.iter().any(is_new) {
             awaited.joined.extend(names);
+            let source = |brick: &Brick| {
+                let node = view.peers.get(&brick.node).and_then(|peer| peer.hostnames.first());
+                (brick.spec().to_string(), node.cloned().unwrap_or_default())
+            };
+            awaited.sources.push(set.iter().filter(|it| !is_new(it)).map(source).collect());
         }
     }
     awaited
@@ -386,10 +415,33 @@ mod tests {
         let mut view = with_other(view(vec![v, w]));
         Arc::make_mut(&mut view.peers).insert(new, peer);
         let owned = |names: [&str; 2]| names.map(str::to_owned).to_vec();
-        let dead = AwaitedBricks { leaving: vec![], joined: owned(["h:/a", "h:/b"]) };
+        let sources = awaited(&view, "other", "new").sources;
+        assert!(
+            matches!(&sources[..], [set] if set.len() == 1 && set[0].0 == "h:/a"),
+            "{sources:?}"
+        );
+        let dead = AwaitedBricks { leaving: vec![], joined: owned(["h:/a", "h:/b"]), sources };
         assert_eq!(awaited(&view, "other", "new"), dead);
         view.alive.insert(OTHER);
         let up = AwaitedBricks { leaving: owned(["h:/c", "h:/d"]), ..dead };
         assert_eq!(awaited(&view, "other", "new"), up);
+    }
+
+    #[test]
+    fn one_former_brick_of_a_set_has_to_tell_what_is_left_to_heal() {
+        let set = ["a", "b"].map(|node| (format!("{node}:/v"), node.to_owned())).to_vec();
+        let awaited = AwaitedBricks { sources: vec![set], ..AwaitedBricks::default() };
+        let is_in_doubt = |found: &[(&str, &str)]| {
+            let finding = |(code, about): &(&str, &str)| Finding {
+                code: (*code).into(),
+                about: (*about).into(),
+                ..Finding::default()
+            };
+            let findings = found.iter().map(finding).collect();
+            awaited.doubt(&PoolHealth { findings, ..PoolHealth::default() }).is_some()
+        };
+        assert!(!is_in_doubt(&[("node-away", "a"), ("node-away", "c")]));
+        assert!(is_in_doubt(&[("node-away", "a"), ("disk-silent", "b:/v")]));
+        assert!(is_in_doubt(&[("findings-outdated", "")]));
     }
 }

@@ -410,3 +410,21 @@ fn a_node_takes_a_dead_ones_place() {
     field.until("no brick", SETTLE, |field| field.node(3).sh("pgrep -x glusterfsd").exit == 1);
     assert_ne!(field.client.sh("mkdir /mnt/old && mount -t glusterfs node3:/v /mnt/old").exit, 0);
 }
+
+/// Only the node of the good copy says what the new brick lacks.
+#[test]
+fn a_replacement_does_not_end_while_the_node_of_the_good_copy_is_away() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 4), 4);
+    field.must(1, "volume create v replica 2 node{2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.must(1, "volume replace-brick v node3:/srv/b/v node4:/srv/b/v commit force");
+    field.cut_power(2);
+    field.until("the node is away", SETTLE, |it| {
+        it.node(1).sh("glusterd health").out.contains("node2 is away")
+    });
+    // That nothing is to be healed counts after 40 seconds.
+    let told =
+        field.node(1).sh_within(SETTLE * 2, "timeout 50 glusterd node replace node3 node4 --yes");
+    assert!(told.exit == 124 && told.out.contains("waiting: node2 is away"), "{told:?}");
+    assert!(field.must(1, "pool list").contains("node3"));
+}
