@@ -23,7 +23,7 @@ const UNKNOWN: u8 = 3;
 /// Does what the command says; returns what to print.
 ///
 /// # Errors
-/// What to tell the user; nothing was changed.
+/// What to tell the user.
 pub async fn operate(
     settings: &Settings,
     command: OperatorCommand,

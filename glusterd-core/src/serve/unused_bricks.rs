@@ -10,7 +10,12 @@ use crate::store::history::ChangeAuthor;
 use crate::store::{Edit, View};
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
+use tokio::time::Instant;
 use uuid::Uuid;
+
+/// Whoever asks waits for a minute.
+const DELETION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A brick that no volume has any more.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +32,7 @@ impl Commands {
     /// Deletes it, with its files; with `yes` off it only says which one that is.
     ///
     /// # Errors
-    /// No volume has left such a brick, or that cannot be changed now.
+    /// No volume has left such a brick, that cannot be changed now, or its node has not deleted it.
     pub async fn delete_brick(
         &self,
         author: &ChangeAuthor,
@@ -43,12 +48,43 @@ impl Commands {
             let operation = DeleteBrick { brick: deleted.brick.clone() };
             let author = ChangeAuthor { command: command.clone(), ..author.clone() };
             let done = self.engine.run_for(&author, &operation, &mut Dict::new()).await;
-            let outcome = done.as_ref().map(|_| "").map_err(|refusal| refusal.text.as_str());
+            let done = match done {
+                Ok(_) => self.await_deletion(left.id, found).await,
+                Err(refusal) => Err(refusal),
+            };
+            let outcome = done.as_ref().map(|()| "").map_err(|refusal| refusal.text.as_str());
             self.log.record(&command, outcome);
             done?;
         }
         Ok(deleted)
     }
+
+    /// The brick's node takes it out of the records when it is gone, and lists it in a new one if it keeps it. `former`: the record
+    /// that has had it, which a view that is behind still shows.
+    async fn await_deletion(&self, former: Uuid, brick: &Brick) -> Result<(), Refusal> {
+        let store = self.engine.store();
+        let is_to_go =
+            |view: &View| record_of(view, brick).map(|it| it.are_to_go() || it.id == former);
+        let is_over =
+            |view: &View| is_to_go(view) != Some(true) || !view.alive.contains(&brick.node);
+        store.shows(Instant::now() + DELETION_TIMEOUT, is_over).await;
+        let (spec, host) = (brick.spec(), &brick.host);
+        match is_to_go(&store.view()) {
+            None => Ok(()),
+            Some(true) => Err(Refusal::staged(format!(
+                "{spec} is not deleted yet. {host} deletes it as soon as it can: it is away, or slow, or its log says what is in the way"
+            ))),
+            Some(false) => Err(Refusal::staged(format!(
+                "{spec} stays, since its file system can have files of a volume: 'glusterd health' and the log of {host} say more"
+            ))),
+        }
+    }
+}
+
+fn record_of<'v>(view: &'v View, brick: &Brick) -> Option<&'v UnownedBricks> {
+    let has_it =
+        |it: &&UnownedBricks| it.bricks.iter().any(|own| own.reference() == brick.reference());
+    view.unowned.values().map(|it| &**it).find(has_it)
 }
 
 fn find<'v>(view: &'v View, name: &str) -> Result<(&'v UnownedBricks, &'v Brick), Refusal> {

@@ -122,7 +122,10 @@ fn a_brick_that_nobody_uses_is_named_until_it_is_deleted() {
     let remedy = format!("glusterd brick delete {old} --yes");
     let told = machine.sh("glusterd health").out;
     assert!(told.contains(&format!("'{remedy}'")), "{told}");
-    must(&machine, &remedy);
+    let before = copies(&machine).len();
+    machine.intercept("/bin/btrfs", "delete", "sleep 2");
+    assert!(must(&machine, &remedy).out.ends_with(" is deleted\n"));
+    assert_eq!(copies(&machine).len(), before - 1);
     finds(&machine, &[], 0);
 }
 
