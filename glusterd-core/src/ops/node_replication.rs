@@ -6,7 +6,7 @@
 use super::node::{LocalNode, no_such_volume};
 use super::request::{CheckSessionSetting, FindRemoteVolume, ResetSyncTime, VerifySecondary};
 use super::session_settings::{SettingCheck, check_setting};
-use crate::host::{Command, Exit, Host, library_folder};
+use crate::host::{Command, Exit, Host, VolumeIdCheck, library_folder};
 use crate::model::{Refusal, ReplicationSession, VolumeId};
 use crate::supervise::BrickWorker;
 use std::io::ErrorKind;
@@ -129,6 +129,17 @@ impl LocalNode {
         // A node that is held has not heard of the stop. Its workers would note their time again, and the next session leave files out.
         if session.state.is_active() || self.supervisor.has_monitor(volume, session).await {
             return Err(Refusal::staged("The session is still active on this node"));
+        }
+        // The folder that is there while a disk is not mounted would take the attributes.
+        for (_, brick) in volume.local_bricks(view.me) {
+            if let VolumeIdCheck::Missing(why) | VolumeIdCheck::Other(why) =
+                self.host.check_volume_id(&brick.path, volume.id.0.as_bytes()).await
+            {
+                return Err(Refusal::staged(format!(
+                    "{why}. Mount the disk of {}, or give the brick an empty one by 'reset-brick', and repeat the command",
+                    brick.spec()
+                )));
+            }
         }
         for remote_id in [session.remote_id].into_iter().chain(asked.new_remote_id.map(VolumeId)) {
             let attribute =

@@ -120,6 +120,11 @@ fn files_arrive_and_what_fails_is_named() {
     for line in ["stop sv", "delete sv", "create sv node2:/srv/b/new", "start sv"] {
         field.must(2, &format!("volume {line}"));
     }
+    // As if the brick's disk were not mounted.
+    must(field.node(1), "mkdir /srv/b/empty && mount --bind /srv/b/empty /srv/b/gv");
+    let refused = field.gluster(1, &format!("{SESSION} delete reset-sync-time"));
+    assert!(refused.exit != 0 && format!("{refused:?}").contains("volume-id"), "{refused:?}");
+    must(field.node(1), "umount -l /srv/b/gv");
     field.must(1, &format!("{SESSION} delete reset-sync-time"));
     let id = must(field.node(2), "sed -n s/^volume-id=//p /var/lib/glusterd/vols/sv/info");
     must(field.node(1), &format!("getfattr -m - /srv/b/gv | grep {}.stime", id.trim()));
