@@ -63,9 +63,13 @@ impl RenameNode {
         let rename = HostRename { node: node.0, from: old.clone(), to: new.clone() };
         let is_meant = |volume: &&Arc<Volume>| renamed(volume, &rename).is_some();
         if let Some(volume) = view.volumes.values().find(|v| v.is_moving() && is_meant(v)) {
+            let name = &volume.name;
+            let task = match volume.open_removal() {
+                Some(removal) => format!("remove-brick {name} {}", removal.bricks.join(" ")),
+                None => format!("rebalance {name}"),
+            };
             return no(format!(
-                "Files of {0} are being moved: wait for that to end, or 'gluster volume rebalance {0} stop'",
-                volume.name
+                "Files of {name} are being moved: wait for that to end, or 'gluster volume {task} stop'"
             ));
         }
         let snapshots = view.snapshot_volumes().filter(is_meant).count();

@@ -255,12 +255,15 @@ impl KeptAtRestore {
         }));
         lines.extend(self.returned.iter().map(|name| {
             format!(
-                "node {name}: detached since the backup, and a member again that is known by its address alone; unless it \
-                 is to come back, run 'gluster peer detach {name} force' as soon as the daemons run\n"
+                "node {name}: detached since the backup, or probed while this node was away. It is a member that is known by its \
+                 address alone; if it was detached and is not to come back, run 'gluster peer detach {name} force' as soon as the daemons run\n"
             )
         }));
         lines.extend(self.revived.iter().map(|name| {
-            format!("volume {name}: deleted since the backup, and there again; unless it is to come back, stop and delete it\n")
+            format!(
+                "volume {name}: deleted since the backup, or created while this node was away. It is there now; if it was deleted and \
+                 is not to come back, stop and delete it\n"
+            )
         }));
         lines.extend(self.revived_snapshots.iter().map(|name| {
             format!(

@@ -10,6 +10,8 @@ use crate::store::View;
 /// An option, whether its value is a risk, and what may come of it.
 type Risk = (&'static str, fn(&Volume, &str) -> bool, &'static str);
 
+const QUORUM_TYPE: &str = "cluster.quorum-type";
+
 const RISKS: &[Risk] = &[
     (
         COMPRESSION,
@@ -17,7 +19,7 @@ const RISKS: &[Risk] = &[
         "files that are healed or moved get corrupted, and on GlusterFS 11 also those that are written. It can be reset once the volume is stopped",
     ),
     (
-        "cluster.quorum-type",
+        QUORUM_TYPE,
         |volume, value| volume.layout.kind == Kind::Replicate && value == "none",
         "copies may be written apart from each other, and then nobody knows which one is right",
     ),
@@ -50,7 +52,10 @@ pub(super) fn risky_options(volume: &Volume) -> impl Iterator<Item = Finding> + 
     });
     set.map(move |(key, value, what)| {
         let reason = format!("{name} has {key} = {value}: {what}");
-        let remedy = format!("'gluster volume reset {name} {key}'");
+        let mut remedy = format!("'gluster volume reset {name} {key}'");
+        if *key == QUORUM_TYPE {
+            remedy += ", once all bricks run: a set that has too few of them takes no writes without this value";
+        }
         let about = format!("{name} {key}");
         let risky = finding("option-risky", Severity::Warning, &about, reason, remedy);
         Finding { volume: Some(name.to_string()), ..risky }

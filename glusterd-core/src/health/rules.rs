@@ -153,7 +153,9 @@ fn node_away(view: &View, peer: &Peer) -> Option<Finding> {
             "{name} is a member twice: it runs as {}, and {} is away. It may have been installed anew",
             now.id, peer.id
         );
-        let remedy = format!("'gluster peer detach {name} force' takes the one out that is away");
+        let remedy = format!(
+            "'gluster peer detach {name} force' takes the one out that is away, once 'gluster volume replace-brick' has moved any bricks of it"
+        );
         return Some(finding("node-away", severity, &name, reason, remedy));
     }
     let reason =

@@ -230,7 +230,7 @@ fn step(view: &View, difference: &Difference) -> Result<GivenCommand, Refusal> {
              'add-brick' and 'replace-brick' move them"
         ))),
         (_, "task") => Err(no(format!(
-            "Files of {name} were moved: 'gluster volume rebalance {name} stop' ends it"
+            "Files of {name} were moved: 'gluster volume rebalance {name} stop' or 'remove-brick {name} BRICKS stop' ends it"
         ))),
         (_, "replication") => Err(no(format!(
             "Sessions with other sites come and go by 'gluster volume geo-replication {name} ...' alone"
