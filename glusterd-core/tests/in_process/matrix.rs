@@ -308,7 +308,9 @@ fn a_create_is_taken_back_when_the_service_goes_on_or_is_said_to_stay() {
                 }
                 world.mem.fail_next_txns(CLIENT, vec![TxnFault::Refused; refusals]);
             };
-            let (answer, ()) = tokio::join!(life.run(PLAIN), refuse_from_the_commit_on);
+            // This join polls in order, so the refusals are there before the command goes on from its commit.
+            let ((), answer) =
+                futures_util::future::join(refuse_from_the_commit_on, life.run(PLAIN)).await;
             let text = answer.unwrap_err().text;
             assert_eq!(text.contains("could not be taken back"), stays, "{text}");
             assert_eq!(!life.summary().is_empty(), stays, "{text}");
