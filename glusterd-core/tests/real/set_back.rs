@@ -258,7 +258,7 @@ fn an_etcd_that_is_full_is_not_said_to_take_changes() {
         move |it: &Sandbox| it.sh("glusterd coordinator status").out.contains(text)
     };
     sandbox.until("changes are possible", SETTLE, says("Changes: possible"));
-    sandbox.sh("for n in $(seq 50); do head -c 300000 /dev/zero | tr '\\0' x | ETCDCTL_API=3 etcdctl put junk || break; done");
+    sandbox.sh("for n in $(seq 50); do head -c 300000 /dev/zero | tr '\\0' x | ETCDCTL_API=3 etcdctl put junk 2>&1 | grep 'space exceeded' && break; done");
     sandbox.until("the status tells", SETTLE, says("It takes no writes"));
     // A daemon that starts now never gets through the comparison of its files.
     sandbox.end("TERM");

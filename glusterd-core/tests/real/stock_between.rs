@@ -318,7 +318,9 @@ fn bricks_that_stock_has_added_to_a_backup_are_not_given_up() {
     field.agree(&NODES).unwrap();
     on_all(&field, "tar xf /run/backup.tar -C /var/lib/glusterd");
     exchange_for_stock(&field);
-    field.must(1, &format!("volume add-brick a {}", on_each_node("/srv/b/a2")));
+    // On a busy machine stock's daemon can fail to tell its self-heal daemon, when all nodes have the bricks already.
+    let added = field.gluster(1, &format!("volume add-brick a {}", on_each_node("/srv/b/a2")));
+    assert!(added.exit == 0 || added.err.contains("Post commit failed"), "{added:?}");
     let ran = field.each(&NODES, |node| bricks(field.node(node)));
 
     // Stock's daemon leaves self-heal daemons without pid files now and then.
