@@ -19,9 +19,9 @@ impl AwaitedSince {
     /// Bricks, `HOST:PATH`, that are not known to have everything.
     pub fn unhealed(&self, awaited: &AwaitedBricks, health: &PoolHealth) -> Vec<String> {
         let all = [&awaited.leaving[..], &awaited.joined[..]].concat();
+        let is_unknown = health.may_omit_warning(HEAL_WAITS) || awaited.doubt(health).is_some();
         let is_waiting = |brick: &String| {
-            health.may_omit_warning(HEAL_WAITS)
-                || awaited.doubt(health).is_some()
+            is_unknown
                 || health.findings.iter().any(|it| it.code == HEAL_WAITS && it.about == *brick)
         };
         let waiting: Vec<String> = all.iter().filter(|brick| is_waiting(brick)).cloned().collect();
@@ -71,6 +71,8 @@ mod tests {
             ..PoolHealth::default()
         };
         assert_eq!(since.unhealed(&joined, &silent), joined.joined);
+        // Otherwise the bricks would be awaited for that finding alone.
+        advance(LASTING).await;
         let error = Finding { severity: Severity::Error, ..Finding::default() };
         let cut = PoolHealth { findings: vec![error], more: 1, ..none };
         assert_eq!(since.unhealed(&joined, &cut), joined.joined);
