@@ -21,7 +21,7 @@ use crate::mirror::{Loaded, Mirror};
 use crate::model::VolumeName;
 use crate::ops::{
     BeforeChanges, Clients, ConnectedClient, Converger, Engine, LocalNode, Mailbox, Marks,
-    NodeInfo, PoolNodes, Readers, watch_for_newer_volumes,
+    NodeInfo, PoolNodes, Readers, count_quotas, watch_for_newer_volumes,
 };
 use crate::rpc::callback::{CallbackProc, StatedumpReq};
 use crate::rpc::{Dict, Xdr};
@@ -120,6 +120,7 @@ impl DaemonParts {
         tokio::spawn(watch_for_newer_volumes(local.clone()));
         tokio::spawn(local.marks.clone().keep(store.clone(), notes));
         tokio::spawn(remove_unowned(local.clone()));
+        tokio::spawn(count_quotas(local.clone(), parts.files.clone()));
         tokio::spawn(TaskTracker::new(store.clone(), parts.supervisor.clone()).run(unread));
         tokio::spawn(follow_release(store.clone(), host.clone()));
         parts.expect_own_bricks();

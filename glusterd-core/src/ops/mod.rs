@@ -92,6 +92,7 @@ pub use node::LocalNode;
 pub use node_empty_copies::NOT_BLAMED;
 pub use node_mounts::{BRICKS_SILENT, OTHER_NETWORK};
 pub use node_peers::STILL_NEEDED;
+pub use node_quota_crawl::count_quotas;
 pub use other_stores::hold_beside_other_stores;
 pub use outdated::watch_for_newer_volumes;
 pub use patience::CLI_LONG_TIMEOUT;

@@ -67,7 +67,9 @@ impl LocalNode {
             QuotaStep::SetLimit { .. } | QuotaStep::RemoveLimit { .. } => {
                 self.change_limit(&volume.name, step.clone()).await?;
             }
-            QuotaStep::Crawl { enabled } => self.crawl(volume, *enabled),
+            // `count_quotas` sees the change by itself. Nodes of former builds need the request.
+            QuotaStep::Crawl { enabled: true } => {}
+            QuotaStep::Crawl { enabled: false } => self.clean_up_quota(&volume),
             QuotaStep::EndMounts => {
                 for purpose in ["limit", "list", USAGE] {
                     end_mount(&self.host, &quota_mount_dir(&self.host, &volume.name, purpose))

@@ -2,6 +2,7 @@
 
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::{delete, must, refused, stop_needed, with_mounted};
+use super::writer::Writer;
 
 const DISPERSED: &str = "volume create v disperse 3 redundancy 1 node{1,2,3}:/srv/b/v force";
 const COPIES: &str = "volume create v replica 3 node{1,2,3}:/srv/b/v force";
@@ -133,6 +134,53 @@ fn quota_counts_former_files_also_of_a_brick_that_was_down_at_enable() {
     field.must(1, "volume quota v limit-usage / 200MB");
     let limit = "getfattr -n trusted.glusterfs.quota.limit-set.1 -e hex /srv/b/v";
     assert!(field.node(2).sh(limit).out.contains("=0x000000000c800000"));
+}
+
+/// The brick of node1 dies during its crawl, the daemon of node2 is away at `enable`, and node3 loses its power during its crawl.
+#[test]
+fn quota_counts_all_files_after_cuts() {
+    let field = with_mounted(COPIES);
+    must(
+        &field.client,
+        "mkdir /mnt/m/d && for i in $(seq 20); do head -c 1M /dev/zero > /mnt/m/d/$i || exit; done; umount /mnt/m",
+    );
+    field.must(1, "volume stop v");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let writer = Writer::begin(&field.client);
+    let await_count = |node: usize| {
+        let size = "getfattr -n trusted.glusterfs.quota.size.1 -e hex /srv/b/v/d";
+        let notes = "ls /var/lib/glusterd/vols/v/run/quota/uncounted";
+        field.until(&format!("node{node} has counted"), SETTLE, |it| {
+            it.node(node).sh(size).out.contains("=0x0000000001400000")
+                && it.node(node).sh(notes).out.is_empty()
+        });
+    };
+    for node in [1, 3] {
+        let slow = "touch /run/asked; until [ -e /run/go ]; do sleep 0.1; done";
+        field.node(node).intercept("/usr/bin/stat", "./d/", slow);
+    }
+    field.node(2).end("TERM");
+    field.until("quota is on", SETTLE, |it| it.gluster(1, "volume quota v enable").exit == 0);
+    for node in [1, 3] {
+        field.until("the crawl runs", SETTLE, |it| it.node(node).path("/run/asked").exists());
+    }
+    must(field.node(1), "pkill -9 -x glusterfsd; touch /run/go");
+    field.until("the crawl has ended", SETTLE, |it| it.node(1).sh("pgrep -x find").exit != 0);
+    field.start(2);
+    await_count(2);
+    field.must(1, "volume start v force");
+    await_count(1);
+    // The mount needs this brick for its quorum from now on.
+    field.until("the mount is back", SETTLE, |it| {
+        it.client.sh("grep -h '^connected = ' /mnt/m/.meta/graphs/active/v-client-0/private").out
+            == "connected = 1\n"
+    });
+    field.cut_power(3);
+    must(field.node(3), "touch /run/go");
+    field.start(3);
+    await_count(3);
+    writer.end(&field.client);
 }
 
 /// The copy that is to stay misses a file while the command mounts the volume.
