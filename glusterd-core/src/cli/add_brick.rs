@@ -143,6 +143,28 @@ impl AddBrick {
         after
     }
 
+    /// The checks of what clients and bricks do at this moment.
+    async fn check_running(
+        &self,
+        cx: &PlanContext<'_>,
+        volume: &Volume,
+        layout: &Layout,
+    ) -> Result<(), Refusal> {
+        let raises = layout.replica > volume.layout.replica;
+        refuse_cut_off_mounts(cx, volume, (!self.force).then_some(FORCE_GOES_ON)).await?;
+        if raises && !self.force {
+            self.check_up(cx, volume).await?;
+        }
+        if raises && !volume.is_started() {
+            refuse_unserved_files(cx, volume).await?;
+        }
+        refuse_mounts_without_server(cx, volume, self.force).await?;
+        if outgrows_quorum(volume, layout) {
+            refuse_open_files(cx, volume).await?;
+        }
+        Ok(())
+    }
+
     /// A copy that is down now would not learn that the new ones are empty.
     async fn check_up(&self, cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
         let down = match volume.is_started() {
@@ -184,7 +206,8 @@ impl AddBrick {
 /// Whether clients need more copies of a file than the volume has had, before any is healed.
 fn outgrows_quorum(volume: &Volume, layout: &Layout) -> bool {
     let had_files = Vec::from_iter((0..layout.leaf()).map(|at| at < volume.layout.leaf()));
-    !layout.has_client_quorum(&volume.options, &had_files)
+    let raises = layout.replica > volume.layout.replica;
+    raises && volume.is_started() && !layout.has_client_quorum(&volume.options, &had_files)
 }
 
 /// Clients open their files anew on the new bricks, and lose those that too few copies have. Stock's daemon does not look.
@@ -258,6 +281,16 @@ impl Operation for AddBrick {
         true
     }
 
+    async fn look_again(&self, cx: &PlanContext<'_>, commit: &Commit) -> Result<(), Refusal> {
+        let Some(joining) = &commit.new_bricks else { return Ok(()) };
+        let (volume, layout) = (common::volume(cx.view, &self.volume)?, &joining.volume.layout);
+        self.check_running(cx, volume, layout).await?;
+        if outgrows_quorum(volume, layout) {
+            expect_new(cx, joining).await;
+        }
+        Ok(())
+    }
+
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let missing =
             || Refusal::handler(format!("Unable to get volinfo for volume name {}", self.volume));
@@ -273,18 +306,7 @@ impl Operation for AddBrick {
         let wanted = self.wanted(volume, &layout, &hosts);
         let found = wanted.check_hosts(cx).await?;
         await_stranded_mounts(cx, volume).await;
-        refuse_cut_off_mounts(cx, volume, (!self.force).then_some(FORCE_GOES_ON)).await?;
-        if raises && !self.force {
-            self.check_up(cx, volume).await?;
-        }
-        if raises && !volume.is_started() {
-            refuse_unserved_files(cx, volume).await?;
-        }
-        refuse_mounts_without_server(cx, volume, self.force).await?;
-        let lacks_quorum = raises && volume.is_started() && outgrows_quorum(volume, &layout);
-        if lacks_quorum {
-            refuse_open_files(cx, volume).await?;
-        }
+        self.check_running(cx, volume, &layout).await?;
         let placed = wanted.place(cx, &found).await?;
         check_needs_of_new(cx, volume, &placed).await?;
         refuse_left_links(&placed)?;
@@ -318,8 +340,8 @@ impl Operation for AddBrick {
             copy_root_attributes(cx, volume, &placed, self.force).await?;
         }
         // The mount of `blame_new` must not wait for the new bricks, so this comes after it.
-        if lacks_quorum {
-            expect_new(cx, &placed).await;
+        if outgrows_quorum(volume, &layout) {
+            expect_new(cx, &joining).await;
         }
         common::put_id(cx.view, &self.volume, reply);
         Ok(Some(commit(cx, volume, joining, &placed)))

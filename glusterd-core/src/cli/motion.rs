@@ -11,7 +11,7 @@ use crate::health::DisconnectedMount;
 use crate::model::{Brick, DefragStatus, NodeId, Refusal, Task, TaskKind, Volume};
 use crate::ops::{
     BRICKS_SILENT, BlameEmpty, ExpectBricks, FindRebalance, FindRebalancing, GetBrickRoot,
-    GetOptionFacts, MarkBricks, MarkEmpty, NOT_BLAMED, NodeError, PlanContext,
+    GetOptionFacts, JoiningBricks, MarkBricks, MarkEmpty, NOT_BLAMED, NodeError, PlanContext,
 };
 use crate::options::{Needs, NodeFacts};
 use crate::volgen::{Spec, Wire, graph};
@@ -124,10 +124,9 @@ async fn refuse_unblamed(
 }
 
 /// Has clients wait for these bricks when they hear of them. Meanwhile they go on with the bricks that they have.
-pub async fn expect_new(cx: &PlanContext<'_>, placed: &[PlacedBrick]) {
-    let expected = by_node(placed).into_iter().map(|(node, bricks)| {
-        (node, ExpectBricks { paths: bricks.into_iter().map(|(_, path)| path).collect() })
-    });
+pub async fn expect_new(cx: &PlanContext<'_>, joining: &JoiningBricks) {
+    let expected =
+        joining.bricks().map(|it| (it.node, ExpectBricks { paths: vec![it.path.clone()] }));
     let _late_at_worst = cx.ask_each(expected.collect()).await;
 }
 

@@ -200,6 +200,22 @@ impl ReplaceBrick {
         )))
     }
 
+    /// Refuses unless the set can do without the brick at `at`; returns how its bricks are.
+    async fn check_set(
+        &self,
+        cx: &PlanContext<'_>,
+        volume: &Volume,
+        at: usize,
+    ) -> Result<PoolStatus, Refusal> {
+        let status = status_of_sets(cx, volume, &[at]).await?;
+        self.check_sources(volume, &status, at)?;
+        refuse_last_copies(cx, volume, &status, &[at]).await?;
+        refuse_needed_fragments(cx, volume, &status, at).await?;
+        refuse_last_intact(cx, volume, &status, &[at]).await?;
+        refuse_lost_quorum(cx, volume, &status, at).await?;
+        Ok(status)
+    }
+
     /// Refuses a folder whose files from a former time as a brick would stay as they are.
     fn check_contents(&self, after: &Volume, at: usize, new: &PlacedBrick) -> Result<(), Refusal> {
         let (kind, alone) = (after.layout.kind, std::slice::from_ref(new));
@@ -272,12 +288,7 @@ impl ReplaceBrick {
         // It may wait, so it comes before the look at the bricks. Its way around would switch the checks for lost files off, so it refuses last.
         let cut_off = refuse_mounts_without_daemon(cx, volume, old).await;
         await_mounts_at_sets(cx, volume, &[at]).await;
-        let status = status_of_sets(cx, volume, &[at]).await?;
-        self.check_sources(volume, &status, at)?;
-        refuse_last_copies(cx, volume, &status, &[at]).await?;
-        refuse_needed_fragments(cx, volume, &status, at).await?;
-        refuse_last_intact(cx, volume, &status, &[at]).await?;
-        refuse_lost_quorum(cx, volume, &status, at).await?;
+        let status = self.check_set(cx, volume, at).await?;
         cut_off?;
         if placed.node != old.node {
             refuse_mounts_of_old_brick(cx, volume, old).await?;
@@ -358,6 +369,19 @@ impl Operation for ReplaceBrick {
     /// Its daemon may only be frozen, and is to stop the old brick.
     fn needs_node_that_has_just_gone(&self) -> bool {
         true
+    }
+
+    /// An old fragment runs until the commit. An old copy is stopped by the plan, which looks again then.
+    async fn look_again(&self, cx: &PlanContext<'_>, commit: &Commit) -> Result<(), Refusal> {
+        let volume = handler_volume(cx.view, &self.volume)?;
+        let is_fragment = volume.layout.kind == Kind::Disperse && !self.resets();
+        let at = commit.new_bricks.as_ref().and_then(|it| it.positions.first().copied());
+        match at.filter(|at| is_fragment && *at < volume.bricks.len()) {
+            Some(at) => {
+                self.check_set(cx, volume, at).await.map(drop).map_err(|no| no.with_errno(0))
+            }
+            None => Ok(()),
+        }
     }
 
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {

@@ -254,6 +254,15 @@ pub trait Operation: Send + Sync {
         CLI_TIMEOUT
     }
 
+    /// Of a command with new bricks: repeats the checks of what clients and bricks do, if more than some seconds have passed since the plan of `commit` began, as
+    /// with slow disks or hook scripts.
+    ///
+    /// # Errors
+    /// The text for the user; the change is not made then.
+    async fn look_again(&self, _: &PlanContext<'_>, _: &Commit) -> Result<(), Refusal> {
+        Ok(())
+    }
+
     /// Decides what is to change, if anything, and adds the results to `reply`, which starts as an echo of the
     /// request. Begins anew after a lost race.
     ///

@@ -47,6 +47,10 @@ impl<C: Fn(&View) -> Result<(), Refusal> + Send + Sync> Operation for Conditiona
         self.operation.patience()
     }
 
+    async fn look_again(&self, cx: &PlanContext<'_>, commit: &Commit) -> Result<(), Refusal> {
+        self.operation.look_again(cx, commit).await
+    }
+
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         (self.condition)(cx.view)?;
         self.operation.run(cx, reply).await

@@ -139,7 +139,7 @@ impl Engine {
             let versioned = self.admitted(op, newest.take(), until).await?;
             let mut cx = PlanContext::new(&versioned.view, &self.node, fresh, nodes, until);
             cx.begun = begun;
-            let mut filled = reply.clone();
+            let (mut filled, planned) = (reply.clone(), Instant::now());
             let mut health = self.store.coordinator().health();
             health.mark_unchanged();
             let decided = op.run(&cx, &mut filled).await;
@@ -159,7 +159,7 @@ impl Engine {
                 newest = Some(self.after_outage(cut_off_plans, until).await?);
                 continue;
             }
-            let is_valid = self.nodes.pre_hooks(commit.hooks.as_ref(), &mut pre_hooks, until).await;
+            let is_valid = self.confirm(op, &commit, [begun, planned, until], &mut pre_hooks).await;
             if !matches!(is_valid, Ok(true)) {
                 self.nodes.undo(&undo, until).await;
                 is_valid?;
@@ -191,7 +191,7 @@ impl Engine {
     }
 
     /// The view for another plan, after so many whose questions to nodes were cut off.
-    async fn after_outage(
+    pub(super) async fn after_outage(
         &self,
         cut_off_plans: usize,
         until: Instant,

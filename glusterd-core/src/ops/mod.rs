@@ -66,6 +66,7 @@ mod respond;
 mod response;
 mod roots;
 pub mod scripted;
+mod second_look;
 mod service_calls;
 mod session_settings;
 mod silence;

@@ -14,11 +14,11 @@ use tokio::time::Instant;
 /// sites have `pre` scripts for them.
 const AWAITED_EVENTS: [&str; 5] = ["start", "stop", "delete", "add-brick", "remove-brick"];
 
-/// Its command looks for files that only the leaving bricks have. `add-brick` is not planned twice for scripts, since its first plan
+/// Its command looks for files that only the leaving bricks have. `add-brick` only looks again, since its first plan
 /// uses up an administrator's word that former files are current.
 const CHECKED_EVENT: &str = "remove-brick";
-/// What that command has found counts for so long after its plan.
-const CHECKS_VALID: Duration = Duration::from_secs(3);
+/// What a command has found at the bricks counts for so long.
+pub(super) const CHECKS_VALID: Duration = Duration::from_secs(3);
 const NO_TIME: &str = "Hook scripts have left no time to look at the bricks again, so nothing has been changed. \
                        'gluster --timeout=SECONDS' gives the command more time";
 

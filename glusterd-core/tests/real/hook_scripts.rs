@@ -161,6 +161,35 @@ fn bricks_are_looked_at_again_after_a_slow_script() {
     assert_eq!(field.node(1).read("/run/asked"), "ran\nran\n", "once for each command");
 }
 
+/// With the new copies, writes to that file would fail with `Bad file descriptor`.
+#[test]
+fn no_copies_are_added_under_a_file_that_was_opened_during_a_slow_script() {
+    let field = super::former_bricks::with_mounted("volume create v node2:/srv/b/v force");
+    let slow = "touch /run/asked; sleep 4; until [ -e /run/go ]; do sleep 0.1; done";
+    install_pre(&field, 1, "add-brick", "S01slow", slow);
+    let add = "volume add-brick v replica 3 node{1,3}:/srv/b/v";
+    let writing = "exec 3>> /mnt/m/log; until [ -e /run/stop ]; do echo line >&3; sleep 0.05; done 2> /run/errors";
+    let (done, mut writing) = std::thread::scope(|scope| {
+        let addition = scope.spawn(|| field.gluster(1, add));
+        field.until("the script runs", SETTLE, |it| it.node(1).path("/run/asked").exists());
+        let writing = field.client.spawn(writing);
+        field.until("the file is open", SETTLE, |it| {
+            it.node(2).sh("test -s /srv/b/v/log").exit == 0
+        });
+        must(field.node(1), "touch /run/go");
+        (addition.join().unwrap(), writing)
+    });
+    assert!(done.exit != 0 && done.err.contains("open, such as /log"), "{done:?}");
+    must(&field.client, "touch /run/stop");
+    writing.wait().unwrap();
+    assert_eq!(field.client.read("/run/errors"), "");
+
+    field.until(add, SETTLE, |it| it.gluster(1, add).exit == 0);
+    field.until("the new copies have the file", SETTLE, |it| {
+        [1, 3].iter().all(|node| it.node(*node).sh("test -s /srv/b/v/log").exit == 0)
+    });
+}
+
 #[test]
 fn the_scripts_after_one_that_outlasts_its_command_are_run() {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);

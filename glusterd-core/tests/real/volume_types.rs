@@ -183,6 +183,37 @@ fn quota_counts_all_files_after_cuts() {
     writer.end(&field.client);
 }
 
+/// Another fragment goes down while the new brick is marked.
+#[test]
+fn fragments_are_looked_at_again_after_a_slow_disk() {
+    let field = with_mounted("volume create v disperse 3 redundancy 1 node{1,2,3}:/srv/b/v force");
+    let delay = "-e trace=fsync -P /srv/b/new -e inject=fsync:delay_enter=5s";
+    let trace = format!(
+        "exec strace -f -o /run/trace {delay} -p $(cat /run/glusterd.pid) 2> /run/attached"
+    );
+    must(field.node(1), "mkdir /srv/b/new");
+    let mut tracer = field.node(1).spawn(&trace);
+    field.until("the disk is slow", SETTLE, |it| {
+        it.node(1).sh("grep attached /run/attached").exit == 0
+    });
+    let replace = "volume replace-brick v node1:/srv/b/v node1:/srv/b/new commit force";
+    let done = std::thread::scope(|scope| {
+        let replacement = scope.spawn(|| field.gluster(3, replace));
+        field.until("the brick is marked", SETTLE, |it| {
+            it.node(1).path("/srv/b/new/.glusterfs").exists()
+        });
+        must(field.node(2), "pkill -9 -x glusterfsd");
+        replacement.join().unwrap()
+    });
+    must(field.node(1), "pkill -x strace");
+    tracer.wait().unwrap();
+    assert!(done.exit != 0 && done.err.contains("node2:/srv/b/v"), "{done:?}");
+    assert_eq!(field.client.sh("echo new > /mnt/m/f && cat /mnt/m/f").out, "new\n");
+    field.must(1, "volume start v force");
+    super::thin_arbiter::heal(&field, 3);
+    field.until(replace, SETTLE, |it| it.gluster(1, replace).exit == 0);
+}
+
 /// The copy that is to stay misses a file while the command mounts the volume.
 #[test]
 fn the_old_copy_is_looked_at_again_when_it_has_stopped() {
