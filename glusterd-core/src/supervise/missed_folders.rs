@@ -61,10 +61,24 @@ fn connection(line: &str) -> Option<(&str, NaiveDateTime)> {
 }
 
 impl Supervisor {
+    /// Before a rebalance process is launched.
+    pub(super) async fn note_rebalance_log(&self, volume: &Volume) {
+        let read = self.host.read_part(&self.host.dirs().rebalance_log(&volume.name), 0, 0).await;
+        let mut lengths = self.rebalance_log_lengths.lock();
+        match read {
+            Ok((length, _)) => lengths.insert(volume.name.clone(), length),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                lengths.insert(volume.name.clone(), 0)
+            }
+            Err(_) => lengths.remove(&volume.name),
+        };
+    }
+
     /// Of the volume's last rebalance process on this node. If its start cannot be found in its log, the daemon's log says so.
     pub async fn may_have_missed_folders(&self, volume: &Volume) -> bool {
         let log = self.host.dirs().rebalance_log(&volume.name);
-        match from_last_start(&*self.host, &log).await {
+        let launched_at = self.rebalance_log_lengths.lock().get(&volume.name).copied();
+        match from_start(&*self.host, &log, launched_at).await {
             Ok(lines) => is_first_set_late(volume, &lines),
             Err(error) => {
                 tracing::warn!(log, %error, "it is not known whether the rebalance process sees all folders");
@@ -74,7 +88,18 @@ impl Supervisor {
     }
 }
 
-/// The first lines of the last process in a log.
+/// The first lines of the process that was launched when its log had `length` bytes. Later lines name folders, whose names can pose as
+/// another start. So the last start is searched for only if another daemon has launched the process, or the log was rotated.
+async fn from_start(host: &dyn Host, log: &str, length: Option<u64>) -> io::Result<String> {
+    if let Some(length) = length {
+        let (_, part) = host.read_part(log, length, PART_BYTES).await?;
+        if let Some((_, lines)) = String::from_utf8_lossy(&part).split_once(STARTS) {
+            return Ok(lines.to_owned());
+        }
+    }
+    from_last_start(host, log).await
+}
+
 async fn from_last_start(host: &dyn Host, log: &str) -> io::Result<String> {
     let (mut end, _) = host.read_part(log, 0, 0).await?;
     for _ in 0..PARTS_MAX {

@@ -44,6 +44,7 @@ impl Supervisor {
                 (RebalanceMove::Start | RebalanceMove::AskToStop, None) => Ok(()),
                 (RebalanceMove::Forget, _) => {
                     self.rebalances.lock().remove(name);
+                    self.rebalance_log_lengths.lock().remove(name);
                     self.counters.lock().await.remove(name);
                     Ok(())
                 }
@@ -128,6 +129,7 @@ impl Supervisor {
         self.make_folder(&format!("{}/rebalance", dirs.volume(name))).await?;
         self.unlink(&dirs.rebalance_pid_file(name, view.me)).await;
         self.counted(view.me, name, task.id, TaskCounters::next_process).await;
+        self.note_rebalance_log(volume).await;
         let cx = LaunchContext { settings: &self.settings, dirs, view };
         let command = rebalance::command(cx, volume, task);
         let _place = self.launching.acquire().await.expect("never closed");

@@ -82,6 +82,8 @@ pub struct Supervisor {
     pub(super) shd_restarts: Mutex<ShdRestarts>,
     pub(super) healing: Mutex<WatchedVolumes>,
     pub(super) rebalances: Mutex<BTreeMap<VolumeName, RebalanceRecord>>,
+    /// In bytes, when this daemon last launched a rebalance process of the volume.
+    pub(super) rebalance_log_lengths: Mutex<BTreeMap<VolumeName, u64>>,
     pub(super) monitors: Mutex<BTreeMap<SessionKey, MonitorRecord>>,
     /// Held while they are written down.
     pub(super) counters: tokio::sync::Mutex<BTreeMap<VolumeName, TaskCounters>>,
@@ -137,6 +139,7 @@ impl Supervisor {
             shd_restarts: Mutex::default(),
             healing: Mutex::default(),
             rebalances: Mutex::default(),
+            rebalance_log_lengths: Mutex::default(),
             monitors: Mutex::default(),
             counters: tokio::sync::Mutex::default(),
             strays_ended: AtomicBool::new(false),
