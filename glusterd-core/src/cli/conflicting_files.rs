@@ -72,7 +72,7 @@ async fn first_misfit(
     placed: &[PlacedBrick],
     time_max: Duration,
 ) -> Result<(), (BrickSpec, Misfit)> {
-    let until = Instant::now() + time_max;
+    let (until, mut with_gaps) = (Instant::now() + time_max, None);
     for set in placed.chunks(layout.leaf()) {
         let filled = set.iter().filter(|it| it.checked.former_file.is_some());
         let source =
@@ -80,20 +80,25 @@ async fn first_misfit(
         let sources = Vec::from_iter(filled.map(source));
         let Some(first) = sources.first() else { continue };
         if !others.is_empty() {
-            compare(cx, first, &mut others, until).await.map_err(|it| (first.spec.clone(), it))?;
+            let is_whole = compare(cx, first, &mut others, until).await;
+            if !is_whole.map_err(|it| (first.spec.clone(), it))? {
+                with_gaps = Some(first.spec.clone());
+            }
         }
         others.push(sources);
     }
-    Ok(())
+    with_gaps
+        .map_or(Ok(()), |it| Err((it, Misfit::NotCompared("some paths are too long".to_owned()))))
 }
 
+/// Returns whether all entries could be listed.
 async fn compare(
     cx: &PlanContext<'_>,
     brick: &NameSource,
     others: &mut [Vec<NameSource>],
     until: Instant,
-) -> Result<(), Misfit> {
-    let mut next = Some(String::new());
+) -> Result<bool, Misfit> {
+    let (mut next, mut has_gaps) = (Some(String::new()), false);
     while let Some(after) = next {
         if Instant::now() >= until {
             return Err(Misfit::NotCompared("there are too many".to_owned()));
@@ -102,9 +107,10 @@ async fn compare(
         let page = page.map_err(|error| Misfit::NotCompared(error.text().to_owned()))?;
         let looks = others.iter_mut().map(|set| look_up(cx, set, &page.entries));
         futures_util::future::try_join_all(looks).await?;
+        has_gaps |= page.has_gaps;
         next = page.last;
     }
-    Ok(())
+    Ok(!has_gaps)
 }
 
 /// Asks one brick of `set`. Those that do not say are taken out of it, so that they hold up one page only.

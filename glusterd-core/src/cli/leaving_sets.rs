@@ -63,7 +63,8 @@ pub struct BrickListing<'b> {
     brick: &'b Brick,
     after: Option<String>,
     until: Instant,
-    is_whole: bool,
+    has_last_page: bool,
+    has_gaps: bool,
 }
 
 impl<'b> BrickListing<'b> {
@@ -72,13 +73,14 @@ impl<'b> BrickListing<'b> {
             brick,
             after: Some(String::new()),
             until: Instant::now() + TIME_MAX,
-            is_whole: false,
+            has_last_page: false,
+            has_gaps: false,
         }
     }
 
-    /// Whether the last page has been returned.
+    /// Whether all entries have been returned.
     pub fn is_whole(&self) -> bool {
-        self.is_whole
+        self.has_last_page && !self.has_gaps
     }
 
     /// `None` after the last page, and where the rest cannot be listed, which is logged.
@@ -97,7 +99,11 @@ impl<'b> BrickListing<'b> {
         }
         match cx.ask(self.brick.node, ListEntries { path: self.brick.path.clone(), after }).await {
             Ok(page) => {
-                self.is_whole = page.last.is_none();
+                if page.has_gaps {
+                    warn("some paths are too long");
+                }
+                self.has_gaps |= page.has_gaps;
+                self.has_last_page = page.last.is_none();
                 self.after = page.last;
                 Ok(Some(page.entries))
             }

@@ -670,9 +670,10 @@ fn a_new_set_whose_root_cannot_be_prepared_needs_force() {
 fn a_file_that_has_not_moved_is_found_behind_many_that_have() {
     let file = |n| BrickEntry { path: format!("f{n}"), folder: None, attributes: Vec::new() };
     let nodes = ScriptedNodes::new(|node, asked| match asked {
-        NodeRequest::ListEntries(_) => {
-            NodeResponse::Entries(EntryPage { entries: (0..250).map(file).collect(), last: None })
-        }
+        NodeRequest::ListEntries(_) => NodeResponse::Entries(EntryPage {
+            entries: (0..250).map(file).collect(),
+            ..EntryPage::default()
+        }),
         NodeRequest::FindPresent(look) => {
             let paths = look.entries.iter().map(|it| it.path.clone());
             NodeResponse::Machines(paths.filter(|it| it != "f249").collect())

@@ -23,6 +23,8 @@ const PAGE_ENTRIES_MAX: usize = 4000;
 const PAGE_BYTES_MAX: usize = 128 << 10;
 /// It ends after this time too: whoever asks does not wait for a full page of a slow disk.
 const PAGE_TIME_MAX: Duration = Duration::from_secs(3);
+/// With the byte that ends it.
+const PATH_BYTES_MAX: usize = 4096;
 /// Linux lists no more names of attributes.
 const NAMES_BYTES_MAX: usize = 64 << 10;
 /// How the names of the attributes begin that hold a folder's limits of quota. They end with the number of times that quota was enabled.
@@ -60,6 +62,9 @@ pub struct EntryPage {
     pub entries: Vec<BrickEntry>,
     /// The path after which the next page begins. `None` on the last page.
     pub last: Option<String>,
+    /// Entries are left out whose paths are longer than Linux takes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_gaps: bool,
 }
 
 /// The entries of `brick` whose paths come after `after`; the empty path comes first. Link files are left out.
@@ -69,15 +74,16 @@ pub struct EntryPage {
 pub(super) fn entries_after(brick: &str, after: &str) -> io::Result<EntryPage> {
     let (root, after) = (Path::new(brick), decoded(after)?);
     let mut waiting = BTreeSet::new();
-    for folder in after.ancestors() {
-        // The slash that an empty path adds follows a link in the place of the root, as the brick's process does.
-        if root.join(folder).symlink_metadata()?.is_dir() {
+    add_children(&mut waiting, root, Path::new(""), &after)?;
+    for folder in after.ancestors().filter(|it| it.parent().is_some()) {
+        if metadata(&root.join(folder))?.is_some_and(|it| it.is_dir()) {
             add_children(&mut waiting, root, folder, &after)?;
         }
     }
-    let (mut entries, mut seen, mut bytes) = (Vec::new(), 0, 0);
+    let (mut entries, mut seen, mut bytes, mut has_gaps) = (Vec::new(), 0, 0, false);
     let begun = Instant::now();
     while let Some(path) = waiting.pop_first() {
+        has_gaps |= is_too_long(root, &path);
         let entry = entry_at(root, &path)?;
         if entry.as_ref().is_some_and(|it| it.folder.is_some()) {
             add_children(&mut waiting, root, &path, &after)?;
@@ -87,10 +93,21 @@ pub(super) fn entries_after(brick: &str, after: &str) -> io::Result<EntryPage> {
         (seen, bytes) = (seen + 1, bytes + entry.as_ref().map_or(0, size));
         entries.extend(entry);
         if seen == PAGE_ENTRIES_MAX || bytes >= PAGE_BYTES_MAX || begun.elapsed() >= PAGE_TIME_MAX {
-            return Ok(EntryPage { entries, last: Some(encoded(&path)) });
+            return Ok(EntryPage { entries, last: Some(encoded(&path)), has_gaps });
         }
     }
-    Ok(EntryPage { entries, last: None })
+    Ok(EntryPage { entries, last: None, has_gaps })
+}
+
+/// Any user can nest folders so deep, and must not keep the files of all others from being looked at.
+fn is_too_long(root: &Path, path: &Path) -> bool {
+    root.join(path).as_os_str().len() >= PATH_BYTES_MAX
+}
+
+/// Clients delete files and folders while they are listed, and put other files or links in the place of folders.
+fn is_gone(error: &io::Error) -> bool {
+    let errno = Errno::from_io_error(error);
+    matches!(errno, Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::NAMETOOLONG))
 }
 
 /// Keeps as many paths as a page can have, so that memory is bounded however large the folder is.
@@ -101,7 +118,12 @@ fn add_children(
     after: &Path,
 ) -> io::Result<()> {
     let is_root = folder.as_os_str().is_empty();
-    for child in std::fs::read_dir(root.join(folder))? {
+    // The slash that an empty path adds follows a link in the place of the root, as the brick's process does.
+    let children = match std::fs::read_dir(root.join(folder)) {
+        Err(error) if !is_root && is_gone(&error) => return Ok(()),
+        children => children?,
+    };
+    for child in children {
         let name = child?.file_name();
         let path = folder.join(&name);
         if path.as_path() > after && (!is_root || is_of_volume(&name)) {
@@ -135,13 +157,19 @@ pub(super) fn first_conflict(brick: &str, entries: &[BrickEntry]) -> io::Result<
     Ok(None)
 }
 
-/// The paths of those `entries` whose names `brick` has, other than as link files.
+/// The paths of those `entries` whose names `brick` has, other than as link files, and of those that are too long to be looked up.
 ///
 /// # Errors
 /// As [`first_conflict`].
 pub(super) fn present(brick: &str, entries: &[BrickEntry]) -> io::Result<BTreeSet<String>> {
-    let here = entries.iter().map(|it| entry_at(Path::new(brick), &decoded(&it.path)?));
-    here.filter_map(Result::transpose).map(|it| Ok(it?.path)).collect()
+    let (root, mut found) = (Path::new(brick), BTreeSet::new());
+    for entry in entries {
+        let path = decoded(&entry.path)?;
+        if is_too_long(root, &path) || entry_at(root, &path)?.is_some() {
+            found.insert(entry.path.clone());
+        }
+    }
+    Ok(found)
 }
 
 /// The first attribute that one of another set's `folders` has and the same folder of `brick` lacks, as `NAME of "/PATH"`.
@@ -183,7 +211,8 @@ fn attribute_names(folder: &Path) -> io::Result<Vec<String>> {
     let mut listed = vec![0u8; NAMES_BYTES_MAX];
     let length = match rustix::fs::llistxattr(folder, &mut listed[..]) {
         // Any user can give his folder more names than Linux lists, and would keep all others from being compared.
-        Err(Errno::NOENT | Errno::TOOBIG) => 0,
+        Err(Errno::TOOBIG) => 0,
+        Err(error) if is_gone(&error.into()) => 0,
         length => length?,
     };
     let names = listed[..length].split(|byte| *byte == 0);
@@ -194,9 +223,7 @@ fn attribute_names(folder: &Path) -> io::Result<Vec<String>> {
 
 fn metadata(path: &Path) -> io::Result<Option<Metadata>> {
     match path.symlink_metadata() {
-        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
-            Ok(None)
-        }
+        Err(error) if is_gone(&error) => Ok(None),
         found => found.map(Some),
     }
 }
@@ -204,13 +231,19 @@ fn metadata(path: &Path) -> io::Result<Option<Metadata>> {
 fn gfid_of(folder: &Path) -> io::Result<Uuid> {
     let mut gfid = [0; 16];
     match rustix::fs::lgetxattr(folder, "trusted.gfid", &mut gfid) {
-        Ok(_) | Err(Errno::NODATA | Errno::NOENT) => Ok(Uuid::from_bytes(gfid)),
+        Ok(_) | Err(Errno::NODATA) => Ok(Uuid::from_bytes(gfid)),
+        Err(error) if is_gone(&error.into()) => Ok(Uuid::nil()),
         Err(error) => Err(error.into()),
     }
 }
 
 fn encoded(path: &Path) -> String {
     percent_encode(path.as_os_str().as_bytes(), ESCAPED).to_string()
+}
+
+/// A path or name that a user has chosen, as one word for people.
+pub fn shown_name(name: &str) -> String {
+    shown(&encoded(Path::new(name)))
 }
 
 /// An encoded path or name as one word for people.
@@ -285,6 +318,25 @@ mod tests {
         let listed = first.entries.into_iter().chain(second.entries).map(|it| it.path);
         made.sort_by_key(|it| PathBuf::from(it));
         assert_eq!(Vec::from_iter(listed), made);
+    }
+
+    #[test]
+    fn a_listing_goes_on_after_a_folder_that_is_deleted_or_too_deep() {
+        let brick = TestBrick::new();
+        brick.file("z", 0o644);
+        let ends_with_z = |page: &EntryPage| page.entries.last().is_some_and(|it| it.path == "z");
+        let page = entries_after(brick.root(), "gone/file").unwrap();
+        assert!(ends_with_z(&page) && !page.has_gaps);
+        std::os::unix::fs::symlink("loop", brick.0.path().join("loop")).unwrap();
+        assert!(ends_with_z(&entries_after(brick.root(), "loop/file").unwrap()));
+        let mut nest = std::process::Command::new("mkdir");
+        nest.arg("-p").arg(vec!["a".repeat(250); 20].join("/")).current_dir(brick.root());
+        assert!(nest.status().unwrap().success());
+        let page = entries_after(brick.root(), "").unwrap();
+        assert!(ends_with_z(&page) && page.has_gaps);
+        let longer = format!("{}{}", brick.root(), "/.".repeat(200));
+        assert_eq!(present(&longer, &page.entries).unwrap().len(), page.entries.len());
+        assert_eq!(first_lacking_attribute(&longer, &page.entries).unwrap(), None);
     }
 
     #[test]

@@ -840,6 +840,38 @@ fn no_copy_joins_that_the_others_cannot_be_told_of() {
     field.until("the files are healed", SETTLE, |field| count(field) == "20\n");
 }
 
+/// A user has named a folder as the lines that a rebalance process logs which has reached the first set late.
+#[test]
+fn the_name_of_a_folder_does_not_fail_a_removal() {
+    let field = with_mounted("volume create v node{1,2}:/srv/b/v force");
+    let lines = [
+        "I [MSGID: 100030]",
+        "[2020-01-01 00:00:00 0-v-client-1: Connected, attached",
+        "[2020-01-01 00:00:05 0-v-client-0: Connected, attached",
+        "[2020-01-01 00:00:06 gf_defrag_start_crawl using commit hash",
+    ];
+    must(&field.client, &format!("mkdir '/mnt/m/{}'", lines.join("\n")));
+    field.must(1, "volume remove-brick v node2:/srv/b/v start");
+    field.until("the task has ended", MOVED, |field| {
+        field.gluster(1, "volume remove-brick v node2:/srv/b/v status").out.contains("completed")
+    });
+    field.must(1, "volume remove-brick v node2:/srv/b/v commit");
+}
+
+/// A user has nested folders deeper than Linux takes a path, under a name that is listed first.
+#[test]
+fn a_deep_folder_hides_no_file_that_has_not_moved() {
+    let field = with_mounted("volume create v node{1,2}:/srv/b/v force");
+    field.must(1, "volume remove-brick v node2:/srv/b/v start");
+    field.until("the task has ended", MOVED, |field| {
+        field.gluster(1, "volume remove-brick v node2:/srv/b/v status").out.contains("completed")
+    });
+    let half = vec!["A".repeat(250); 10].join("/");
+    must(&field.client, &format!("cd /mnt/m && mkdir -p {half} B/{half} && mv B {half}"));
+    must(field.node(2), "echo x > /srv/b/v/left");
+    refused(&field, "volume remove-brick v node2:/srv/b/v commit", "/left");
+}
+
 /// Under stock's daemon they are gone after the removal.
 #[test]
 fn folders_keep_their_attributes_when_the_first_set_leaves() {
