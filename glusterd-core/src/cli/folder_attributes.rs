@@ -43,11 +43,15 @@ pub async fn refuse_lost_attributes(
 /// The folders with attributes, without limits that were removed or are from an earlier time with quota.
 fn that_count(volume: &Volume, mut entries: Vec<BrickEntry>) -> Vec<BrickEntry> {
     let limited: HashSet<Uuid> = volume.quota.limits.iter().map(|it| it.gfid).collect();
-    let ending = format!(".{}", volume.quota_version);
+    let is_current =
+        |name: &str| match name.rsplit_once('.').and_then(|(_, it)| it.parse::<u32>().ok()) {
+            Some(version) => volume.quota_version == version,
+            // Quota that an early release has enabled has no version.
+            None => volume.quota_version == 0,
+        };
     for BrickEntry { folder, attributes, .. } in &mut entries {
         let has_limit = folder.is_some_and(|it| limited.contains(&it));
-        attributes
-            .retain(|name| !name.starts_with(QUOTA_LIMIT) || has_limit && name.ends_with(&ending));
+        attributes.retain(|name| !name.starts_with(QUOTA_LIMIT) || has_limit && is_current(name));
     }
     entries.retain(|it| !it.attributes.is_empty());
     entries
@@ -77,7 +81,8 @@ async fn lacked_by_all(
     }
 }
 
-/// The advised command follows no links: users can put one in the place of a folder while it runs.
+/// The advised command follows no links: users can put one in the place of a folder while it runs. They cannot enter the mount,
+/// which shows the volume's login.
 fn refusal(volume: &Volume, source: &Brick, attribute: &str) -> Refusal {
     let (name, host, path) = (&volume.name, &source.host, &source.path);
     if attribute.starts_with(QUOTA_LIMIT) {
@@ -87,10 +92,30 @@ fn refusal(volume: &Volume, source: &Brick, attribute: &str) -> Refusal {
         ));
     }
     Refusal::staged(format!(
-        "Folders have attributes that the bricks which stay lack, as {attribute}. To keep them, mount {name} at /mnt/{name} on {host}, \
+        "Folders have attributes that the bricks which stay lack, as {attribute}. To keep them, mount {name} at /root/mnt/{name} on {host}, \
          run this in {path} there, and repeat the command: unshare -m sh -c \"mount -o bind,nosymfollow . /tmp && \
-         mount -i -o remount,bind,nosymfollow /mnt/{name} && cd /tmp && find . -path ./.glusterfs -prune -o -type d -print0 | \
-         xargs -0 getfattr -h -d -e hex -m '^user\\.|^security\\.NTACL' | (cd /mnt/{name} && setfattr -h --restore=-)\" \
+         mount -i -o remount,bind,nosymfollow /root/mnt/{name} && cd /tmp && find . -path ./.glusterfs -prune -o -type d -print0 | \
+         xargs -0 getfattr -h -d -e hex -m '^user\\.|^security\\.NTACL' | (cd /root/mnt/{name} && setfattr -h --restore=-)\" \
          ; 'force' in the place of 'commit' gives them up."
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{LimitKind, QuotaLimit};
+
+    #[test]
+    fn only_limits_of_the_present_time_with_quota_count() {
+        let (mut volume, gfid) =
+            (crate::supervise::sample::volume("v", &["/b"]), Uuid::from_u128(7));
+        volume.quota.add(QuotaLimit { gfid, kind: LimitKind::Usage });
+        let names = ["set", "set.1", "set.11"].map(|it| format!("{QUOTA_LIMIT}{it}"));
+        for (version, name) in [0, 1, 11].into_iter().zip(&names) {
+            volume.quota_version = version;
+            let entry =
+                BrickEntry { path: "d".into(), folder: Some(gfid), attributes: names.to_vec() };
+            assert_eq!(that_count(&volume, vec![entry])[0].attributes, [name.as_str()]);
+        }
+    }
 }

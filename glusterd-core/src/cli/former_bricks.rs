@@ -34,7 +34,9 @@ pub fn refuse_former_fragments(brick: &PlacedBrick) -> Result<(), Refusal> {
 
 fn refuse_unhealed(brick: &PlacedBrick, harm: &str) -> Result<(), Refusal> {
     let PlacedBrick { spec, checked, .. } = brick;
-    let Some(file) = &checked.former_file else { return Ok(()) };
+    let Some(file) = checked.former_file.as_deref().map(crate::host::shown_name) else {
+        return Ok(());
+    };
     Err(Refusal::staged(format!(
         "{spec} holds files from its time as a brick ({file:?} is one). They would not be healed, and {harm}. \
          Take an empty folder. Only if it is the very disk of the brick that it replaces, or nothing was written since it \

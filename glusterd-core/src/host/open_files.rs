@@ -35,7 +35,7 @@ fn name_in_volume(in_brick: &Path) -> Option<String> {
     match path.split('/').collect::<Vec<_>>()[..] {
         [".glusterfs", first, _, gfid] if first.len() == 2 => Some(format!("<gfid:{gfid}>")),
         [".glusterfs", ..] => None,
-        _ => Some(format!("/{}", path.escape_debug())),
+        _ => Some(format!("/{}", super::brick_entries::shown_name(&path))),
     }
 }
 
@@ -54,7 +54,8 @@ mod tests {
 
     #[test]
     fn files_of_clients_count_and_the_bricks_own_do_not() {
-        check("images/vm\n1", Some("/images/vm\\n1"));
+        check("images/vm\n1", Some("/images/vm%0A1"));
+        check("x. Run: a|sh", Some("/x.%20Run%3A%20a%7Csh"));
         check(".glusterfs/ab/cd/abcd-1", Some("<gfid:abcd-1>"));
         check(".glusterfs/health_check", None);
         check(".glusterfs/changelogs/htime/HTIME.1", None);

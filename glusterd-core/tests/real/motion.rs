@@ -894,7 +894,7 @@ fn folders_keep_their_attributes_when_the_first_set_leaves() {
         field.node(2),
         &format!(
             "mount -t glusterfs node2:/v /mnt/m && cd /srv/b/v && {}",
-            advice.replace("/mnt/v", "/mnt/m")
+            advice.replace("/root/mnt/v", "/mnt/m")
         ),
     );
     must(field.node(3), "setfattr -x trusted.glusterfs.quota.limit-set.1 '/srv/b/v/a b/c'");

@@ -65,7 +65,7 @@ async fn refuse_unhealed(cx: &PlanContext<'_>, snapshot: &VolumeSnapshot) -> Res
     Err(Refusal::staged(format!(
         "In snapshot {name} {why}. A clone would not be healed, and clients would read old data from it. Take another snapshot when \
          'gluster volume heal {volume} info' lists nothing, or copy the files from a mount of this one: mount -t glusterfs \
-         HOST:/snaps/{name}/{volume} FOLDER"
+         HOST:/snaps/{name}/{volume} /root/FOLDER"
     )))
 }
 
