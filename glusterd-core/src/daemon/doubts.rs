@@ -8,6 +8,7 @@ use crate::boot::Side;
 use crate::membership::{is_free, noted_service};
 use crate::store::{Edit, Readiness, VersionedView, View};
 use coord_api::{Result, without_parameters};
+use std::path::Path;
 use std::sync::Arc;
 
 const JOINED_SINCE: &str = "The coordination service was set back to before this node joined its pool. Volumes go on as \
@@ -22,7 +23,7 @@ impl Takeover {
         has_rejoined: bool,
     ) -> Result<Option<Attempt>> {
         if is_new(versioned) {
-            let lost = self.used_elsewhere().await.or_else(|| self.unknown_there());
+            let lost = self.against_beginning().await.or_else(|| self.unknown_there());
             let Some(question) = lost else { return Ok(None) };
             let is_decided = self.decisions.made(&question).await == Some(Side::Files);
             return Ok((!is_decided).then_some(Attempt::Undecided(question)));
@@ -80,9 +81,34 @@ impl Takeover {
         Ok(edits)
     }
 
+    /// What keeps this node from beginning a pool by its files, unless an administrator says so. Others may begin it.
+    pub(super) async fn against_beginning(&self) -> Option<Question> {
+        self.used_elsewhere().await.or_else(|| self.damaged())
+    }
+
+    /// At the first start nothing else tells what a damaged file has said, and it would be overwritten or deleted.
+    fn damaged(&self) -> Option<Question> {
+        let work = Path::new(&self.lineage.host.dirs().work);
+        let damage = self.loaded.damage_of_pool(work).filter(|_| !self.loaded.has_note)?;
+        let remedy = match damage.path.starts_with(work.join("peers")) {
+            true => {
+                "Without its peers this node would have a pool and all volumes to itself. The file of a peer has three lines: \
+                     uuid=(the file's name), state=3, hostname1=(its host). Put it right,"
+            }
+            false => "Put it right by a backup or another node's file,",
+        };
+        Some(Question::Unknown {
+            why: format!(
+                "{} cannot be used ({}), and a pool that begins here would lack what it says. {remedy} and restart glusterd.",
+                damage.path.display(),
+                damage.reason
+            ),
+        })
+    }
+
     /// A service that knows nothing of the pool, while the node has used another one last: the setting that names that one may
     /// be lost on all nodes.
-    pub(super) async fn used_elsewhere(&self) -> Option<Question> {
+    async fn used_elsewhere(&self) -> Option<Question> {
         let url = without_parameters(&self.lineage.url);
         let last = noted_service(&*self.lineage.host).await.filter(|last| last != url)?;
         (!is_free(&self.loaded.view)).then(|| Question::Unknown {

@@ -148,7 +148,7 @@ impl Takeover {
         if (is_new(&versioned) || was_taken_in) && self.loaded.view.others().next().is_some() {
             if let Some(bootstrap) = &self.bootstrap {
                 let mut is_decided = false;
-                if let Some(question) = self.used_elsewhere().await {
+                if let Some(question) = self.against_beginning().await {
                     is_decided = self.decisions.made(&question).await == Some(Side::Files);
                     if !is_decided && !bootstrap.has_begun(&self.loaded.view).await {
                         searching.notify_one();

@@ -95,6 +95,14 @@ pub(super) fn names(dir: &Path) -> Names {
     all_names(dir).filter(|name| !name.ends_with(".tmp")).collect()
 }
 
+/// Fails where [`names`] leaves out some of a folder that is there.
+pub(super) fn check_listing(dir: &Path) -> io::Result<()> {
+    match fs::read_dir(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        entries => entries?.try_for_each(|entry| entry.map(drop)),
+    }
+}
+
 /// Those that [`names`] leaves out.
 pub(super) fn half_written(dir: &Path) -> impl Iterator<Item = String> {
     all_names(dir).filter(|name| name.ends_with(".tmp"))

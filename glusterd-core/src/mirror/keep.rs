@@ -22,12 +22,16 @@ impl Mirror {
             let own = names.iter().filter_map(|name| VolumeName::parse(name)).collect();
             return Note::without_states(own);
         }
-        Note::parse(&fs::read_to_string(self.work.join(NOTE)).unwrap_or_default())
+        Note::parse(&String::from_utf8_lossy(&fs::read(self.work.join(NOTE)).unwrap_or_default()))
     }
 
-    /// The note is flushed behind the answer to a command: a power cut before that can leave it empty.
+    /// The note is flushed behind the answer to a command: a power cut before that can leave it empty. One that cannot be read is
+    /// lost too.
     pub(super) fn is_note_lost(&self) -> bool {
-        fs::metadata(self.work.join(NOTE)).is_ok_and(|meta| meta.len() == 0)
+        match fs::read(self.work.join(NOTE)) {
+            Ok(text) => text.is_empty(),
+            Err(error) => error.kind() != io::ErrorKind::NotFound,
+        }
     }
 
     pub(super) fn has_note(&self) -> bool {

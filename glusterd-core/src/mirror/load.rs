@@ -68,6 +68,12 @@ impl Loaded {
         view
     }
 
+    /// The first of the files with peers, the pool's options or a session's settings that cannot be used. `work`: the working directory.
+    pub fn damage_of_pool(&self, work: &Path) -> Option<&Damage> {
+        let places = ["peers", "options", "geo-replication"].map(|name| work.join(name));
+        self.damage.iter().find(|it| places.iter().any(|place| it.path.starts_with(place)))
+    }
+
     /// Every volume as if this daemon had never written it.
     pub fn all_by_others(&self) -> Vec<Changed<VolumeName>> {
         let volume = |(name, now): (&VolumeName, &FileState)| Changed {
@@ -117,7 +123,7 @@ impl Mirror {
             let dir = self.folder(&name);
             match report.note(&dir, load_volume(&dir, &name)) {
                 Some((mut volume, mut state)) => {
-                    let mut changed = self.load_sessions(&mut volume, me);
+                    let mut changed = self.load_sessions(&mut volume, me, &mut report);
                     changed.quota = note.has_other_quota(&volume);
                     state.digest ^= changed.digest(&volume);
                     beside.insert(name.clone(), changed);
@@ -179,18 +185,21 @@ impl Mirror {
 
     /// Returns those that are rejected.
     fn load_peers(&self, view: &mut View, found: &mut Found, report: &mut Report) -> Vec<NodeId> {
-        let mut rejected = Vec::new();
-        for name in disk::names(&self.work.join("peers")) {
+        let (mut rejected, folder) = (Vec::new(), self.work.join("peers"));
+        report.note(&folder, disk::check_listing(&folder));
+        for name in disk::names(&folder) {
             // As stock's daemon: a peer that has answered once has a file of its uuid's name. Others are left of a probe that
             // was broken off, or somebody's copies.
             let is_name =
                 |id: &NodeId| !id.0.is_nil() && name.eq_ignore_ascii_case(&id.to_string());
             let Some(id) = NodeId::parse(&name).filter(is_name) else { continue };
-            let peer = self.read(&format!("peers/{name}"), report, |text| {
-                let peer = parse::peer(text)?;
-                rejected.extend(parse::is_rejected(text).then_some(peer.id));
+            let read = disk::read(&folder.join(&name)).map_err(|error| error.to_string());
+            let peer = read.and_then(|text| {
+                let peer = parse::peer(&text).map_err(|error| error.to_string())?;
+                rejected.extend(parse::is_rejected(&text).then_some(peer.id));
                 Ok(peer)
             });
+            let peer = report.note(&folder.join(&name), peer);
             // One that a power cut has emptied is no peer that was detached.
             found.peers.insert(peer.as_ref().map_or(id, |peer| peer.id));
             Arc::make_mut(&mut view.peers).extend(peer.map(|peer| (peer.id, peer)));
@@ -234,7 +243,12 @@ pub(super) fn load_volume(dir: &Path, name: &VolumeName) -> Result<(Volume, File
     let mut volume = volume.map_err(|error| error.to_string())?;
     // While quota is on the file has a first line, unless a power cut has emptied it.
     let has_quota = volume.options.is_on("features.quota");
-    let conf = disk::read_bytes(&dir.join(quota::CONF)).ok();
+    let conf = match disk::read_bytes(&dir.join(quota::CONF)) {
+        Err(error) if has_quota && error.kind() != io::ErrorKind::NotFound => {
+            return Err(format!("{}: {error}", dir.join(quota::CONF).display()));
+        }
+        conf => conf.ok(),
+    };
     if let Some(conf) = conf.filter(|conf| !(has_quota && conf.is_empty())) {
         let cksum = disk::read(&dir.join(quota::CKSUM)).unwrap_or_default();
         volume.quota = quota::parse(&conf, &cksum)
@@ -269,6 +283,32 @@ mod tests {
         assert!(loaded.view.others().map(|peer| peer.id.0).eq([one]), "{:?}", loaded.view.peers);
     }
     use crate::supervise::sample;
+
+    #[test]
+    fn what_cannot_be_read_does_not_pass_for_empty() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mirror, note) =
+            (Mirror::new(dir.path(), None), dir.path().join(crate::mirror::note::NOTE));
+        let mut volume = sample::volume("v", &["/b"]);
+        volume.options.set("features.quota", "on");
+        let name = volume.name.clone();
+        let view =
+            View { freshness: crate::store::Freshness::Current, ..sample::view(vec![volume]) };
+        assert_eq!(mirror.apply(None, &view, |_| Default::default()).damage, []);
+        let own = mirror.read_note().own;
+        assert!(own.contains(&name) && mirror.load(sample::ME).view.volumes.contains_key(&name));
+        std::fs::write(&note, [std::fs::read(&note).unwrap(), vec![0xff]].concat()).unwrap();
+        assert_eq!(mirror.read_note().own, own);
+
+        let _may_not_be_there = std::fs::remove_dir(dir.path().join("peers"));
+        for file in [note, dir.path().join("peers"), mirror.folder(&name).join(quota::CONF)] {
+            let _may_not_be_there = std::fs::remove_file(&file);
+            std::os::unix::fs::symlink(&file, &file).unwrap();
+        }
+        let loaded = mirror.load(sample::ME);
+        assert!(loaded.is_note_lost && loaded.lost.contains(&name));
+        assert_eq!(loaded.damage_of_pool(dir.path()).unwrap().path, dir.path().join("peers"));
+    }
 
     #[test]
     fn volumes_that_others_lack_or_have_in_an_older_state() {

@@ -8,7 +8,7 @@
 use super::backups::are_restored;
 use super::beside_info::{ChangedBesideInfo, digest, session_text};
 use super::disk;
-use super::tree::Mirror;
+use super::tree::{Mirror, Report};
 use crate::model::{
     NodeId, ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeId, utf8_or_latin1,
 };
@@ -122,7 +122,12 @@ pub fn as_files_say(
 
 impl Mirror {
     /// State and settings, as the files beside `info` have them; returns which of them others have changed.
-    pub(super) fn load_sessions(&self, volume: &mut Volume, me: NodeId) -> ChangedBesideInfo {
+    pub(super) fn load_sessions(
+        &self,
+        volume: &mut Volume,
+        me: NodeId,
+        report: &mut Report,
+    ) -> ChangedBesideInfo {
         let is_by_stock = !volume.sessions.is_empty() && self.was_served_in_place(volume);
         let mut changed = ChangedBesideInfo { is_by_stock, ..ChangedBesideInfo::default() };
         let has_bricks = volume.local_bricks(me).next().is_some();
@@ -132,11 +137,13 @@ impl Mirror {
         for (session, note) in volume.sessions.iter_mut().zip(notes) {
             let folder =
                 self.work.join("geo-replication").join(session.secondary.folder(&volume.name));
-            let read = |name: &str| {
-                utf8_or_latin1(&disk::read_bytes(&folder.join(name)).unwrap_or_default())
+            let mut read = |name: &str| match disk::read_bytes(&folder.join(name)) {
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => Some(String::new()),
+                read => report.note(&folder.join(name), read).map(|it| utf8_or_latin1(&it)),
             };
-            let (status, conf) = (read("monitor.status"), read("gsyncd.conf"));
-            let found = as_files_say(session, &status, &conf);
+            let (status, conf) = (read("monitor.status").unwrap_or_default(), read("gsyncd.conf"));
+            let found = conf.as_ref().and_then(|conf| as_files_say(session, &status, conf));
+            let conf = conf.unwrap_or_default();
             let files = ["monitor.status", "gsyncd.conf"].map(|name| folder.join(name));
             let is_backup = !is_by_stock && are_restored(&files, Path::new(&note));
             let note = disk::read(Path::new(&note)).ok();
@@ -149,8 +156,10 @@ impl Mirror {
             });
             session.settings = settings(&conf);
             session.may_be_incomplete = !is_noted && (note.is_none() || !has_bricks);
+            // A power cut may have emptied the settings. Without them a session could delete files at the other site.
+            let is_whole = has_bricks && !is_backup && (note.is_none() || !conf.is_empty());
             session.state = match &found {
-                Some(found) if is_noted || (has_bricks && !is_backup) => found.state,
+                Some(found) if is_noted || is_whole => found.state,
                 // Stock's daemon notes no start where the volume has no bricks, nor on a node that has joined later.
                 _ if session.may_be_incomplete => ReplicationState::Created,
                 _ => ReplicationState::Stopped,
@@ -159,8 +168,7 @@ impl Mirror {
             if note.is_none() {
                 continue;
             }
-            // A power cut may have emptied the settings.
-            match found.is_some() && !is_noted && has_bricks && !conf.is_empty() && !is_backup {
+            match found.is_some() && !is_noted && is_whole {
                 true => changed.sessions.insert(session.number),
                 false => changed.unchanged.insert(session.number),
             };
@@ -227,7 +235,7 @@ mod tests {
     fn a_node_without_bricks_does_not_know_how_stock_has_left_a_session() {
         let (dir, _, mut volume) = left_by_stock("Stopped");
         let (mirror, other) = (Mirror::new(dir.path(), None), NodeId::fresh());
-        mirror.load_sessions(&mut volume, other);
+        mirror.load_sessions(&mut volume, other, &mut Report::default());
         let mut session = volume.sessions[0].clone();
         let mut running =
             ReplicationSession { state: ReplicationState::Started, ..sample::session("node3::sv") };
@@ -238,7 +246,9 @@ mod tests {
         let noted = note_path(&mirror.workdir(), &volume, &running);
         std::fs::create_dir_all(Path::new(&noted).parent().unwrap()).unwrap();
         std::fs::write(noted, note(&running, &running)).unwrap();
-        assert!(mirror.load_sessions(&mut volume, other).unchanged.contains(&1));
+        assert!(
+            mirror.load_sessions(&mut volume, other, &mut Report::default()).unchanged.contains(&1)
+        );
     }
 
     /// The session was stopped after the backup, as for a failover.
@@ -250,7 +260,7 @@ mod tests {
         let noted = note_path(&mirror.workdir(), &there, &there.sessions[0]);
         std::fs::create_dir_all(Path::new(&noted).parent().unwrap()).unwrap();
         std::fs::write(noted, note(&there.sessions[0], &there.sessions[0])).unwrap();
-        let changed = mirror.load_sessions(&mut files, sample::ME);
+        let changed = mirror.load_sessions(&mut files, sample::ME, &mut Report::default());
         assert!(changed.may_revive_session(&files, &there), "without its times it is asked about");
         let mut loaded = mirror.load(sample::ME);
         loaded.view = sample::view(vec![files.clone()]);
@@ -265,8 +275,36 @@ mod tests {
             let file = std::fs::File::open(folder.join(name)).unwrap();
             file.set_modified(std::time::UNIX_EPOCH).unwrap();
         }
-        assert!(mirror.load_sessions(&mut files, sample::ME).unchanged.contains(&1));
+        assert!(
+            mirror
+                .load_sessions(&mut files, sample::ME, &mut Report::default())
+                .unchanged
+                .contains(&1)
+        );
         assert_eq!(files.sessions[0].state, ReplicationState::Stopped);
+    }
+
+    /// It would run with the defaults, by which deletions reach the other site.
+    #[test]
+    fn no_session_is_active_by_files_that_have_lost_its_settings() {
+        let (dir, folder, mut volume) = left_by_stock("Started");
+        let (mirror, conf) = (Mirror::new(dir.path(), None), folder.join("gsyncd.conf"));
+        let load = |volume: &mut Volume| {
+            let mut report = Report::default();
+            mirror.load_sessions(volume, sample::ME, &mut report);
+            (volume.sessions[0].state.is_active(), report.damage.len())
+        };
+        assert_eq!(load(&mut volume), (true, 0));
+        let noted = note_path(&mirror.workdir(), &volume, &volume.sessions[0]);
+        std::fs::create_dir_all(Path::new(&noted).parent().unwrap()).unwrap();
+        std::fs::write(&noted, note(&volume.sessions[0], &volume.sessions[0])).unwrap();
+        std::fs::write(&conf, "").unwrap();
+        assert_eq!(load(&mut volume), (false, 0), "a power cut has emptied them");
+        for file in [Path::new(&noted), &conf] {
+            std::fs::remove_file(file).unwrap();
+        }
+        std::os::unix::fs::symlink(&conf, &conf).unwrap();
+        assert_eq!(load(&mut volume), (false, 1), "stock's cannot be read");
     }
 
     #[test]
@@ -285,7 +323,8 @@ mod tests {
     fn what_another_daemon_has_left_is_read() {
         let (dir, folder, mut volume) = left_by_stock("Started");
         let mirror = Mirror::new(dir.path(), None);
-        let load = |volume: &mut Volume| mirror.load_sessions(volume, sample::ME);
+        let load =
+            |volume: &mut Volume| mirror.load_sessions(volume, sample::ME, &mut Report::default());
         assert_eq!(load(&mut volume), ChangedBesideInfo::default(), "nobody has noted anything");
         let session = &volume.sessions[0];
         assert_eq!((session.state, session.starts), (ReplicationState::Started, 1));

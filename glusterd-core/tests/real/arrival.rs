@@ -342,6 +342,37 @@ fn a_volume_that_cannot_be_read_is_named_until_it_is_mended() {
     node.until("all is well", SETTLE, |node| health(node).exit == 0);
 }
 
+/// node1 would begin a pool of its own with all volumes, and delete the files of its peers.
+#[test]
+fn no_pool_begins_on_a_node_whose_peers_cannot_be_read() {
+    let field = stock();
+    let (ran, writer) = (bricks(&field), Writer::begin(&field.client));
+    NODES.iter().for_each(|node| field.node(*node).end("TERM"));
+    let peers = "/var/lib/glusterd/peers";
+    must(field.node(1), &format!("cp -a {peers} /run/kept && truncate -s 0 {peers}/*"));
+    field.start(1);
+    field.until("it is held", SETTLE, |it| {
+        it.gluster(1, "volume set a user.mark alone").err.contains("would lack what it says")
+    });
+    assert_eq!(field.node(1).sh(&format!("ls {peers} | wc -l")).out, "2\n");
+    field.node(1).end("TERM");
+    must(field.node(1), &format!("cp -a /run/kept/* {peers}"));
+    field.each(&NODES, |node| field.start(node));
+    is_one_pool(&field, &ran);
+    writer.end(&field.client);
+}
+
+/// The two others begin the pool, and know of it.
+#[test]
+fn a_node_with_a_damaged_file_of_a_peer_joins_the_others() {
+    let field = stock();
+    let ran = bricks(&field);
+    NODES.iter().for_each(|node| field.node(*node).end("TERM"));
+    must(field.node(1), "truncate -s 0 $(grep -l node3 /var/lib/glusterd/peers/*)");
+    field.each(&NODES, |node| field.start(node));
+    is_one_pool(&field, &ran);
+}
+
 /// node3 has not heard of the new brick, and has counted its version higher by options.
 #[test]
 fn a_rejected_peer_takes_no_brick_out_of_a_volume() {
