@@ -12,14 +12,14 @@ use std::collections::BTreeSet;
 struct ScrubbedBrick<'v> {
     brick: &'v Brick,
     leaves: bool,
-    /// Gfids; none if it cannot be read.
+    /// Gfids; none if it leaves and cannot be read.
     corrupted: BTreeSet<String>,
 }
 
 /// `positions`: of the bricks that leave. One that is down may leave.
 ///
 /// # Errors
-/// A file has enough intact copies or fragments only with one of them, or the node of a brick that stays does not respond.
+/// A file has enough intact copies or fragments only with one of them, or a brick that stays cannot be looked at.
 pub async fn refuse_last_intact(
     cx: &PlanContext<'_>,
     volume: &Volume,
@@ -50,6 +50,13 @@ pub async fn refuse_last_intact(
                 Err(error) if error.is_silence() && !positions.contains(&at) => {
                     Err(unanswered(brick, &error, ""))
                 }
+                Err(error) if !positions.contains(&at) && !error.is_of_older_build() => Err(Refusal::staged(format!(
+                    "It is not known which files are corrupted on {}, which is to stay: {}. Put that right, or replace that brick \
+                     first. To go on all the same, stop the brick that leaves: gluster volume reset-brick {} BRICK start",
+                    brick.spec(),
+                    error.text(),
+                    volume.name
+                ))),
                 corrupted => Ok(ScrubbedBrick {
                     brick,
                     leaves: positions.contains(&at),

@@ -4,6 +4,7 @@
 //! the file (xlators/features/bit-rot/src/stub, v11.1).
 
 use super::heal_index::path_of;
+use rustix::io::Errno;
 use std::collections::BTreeSet;
 use std::io;
 use uuid::Uuid;
@@ -17,9 +18,11 @@ pub(super) fn corrupted_files(brick: &str) -> io::Result<BTreeSet<Uuid>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeSet::new()),
         links => links?.take(EXAMINED_MAX).collect::<io::Result<Vec<_>>>()?,
     };
+    // A file whose mark cannot be read is no intact copy either.
     let is_marked = |gfid: &Uuid| {
-        rustix::fs::lgetxattr(path_of(brick, *gfid), "trusted.bit-rot.bad-file", &mut [0; 0])
-            .is_ok()
+        let mark =
+            rustix::fs::lgetxattr(path_of(brick, *gfid), "trusted.bit-rot.bad-file", &mut [0; 0]);
+        !matches!(mark, Err(Errno::NODATA | Errno::NOENT))
     };
     let gfids = links.iter().filter_map(|link| Uuid::try_parse(link.file_name().to_str()?).ok());
     Ok(gfids.filter(is_marked).collect())
