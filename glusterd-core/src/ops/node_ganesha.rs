@@ -28,14 +28,14 @@ impl LocalNode {
     pub(super) async fn step_ganesha(&self, step: &GaneshaStep) -> Result<(), Refusal> {
         let word = |on: &bool| if *on { "on" } else { "off" };
         match step {
-            GaneshaStep::FindCluster if self.is_in_ganesha_cluster().await => Ok(()),
+            GaneshaStep::FindCluster if self.is_in_ganesha_cluster().await? => Ok(()),
             GaneshaStep::FindCluster => Err(Refusal::staged(
                 "Running nfs-ganesha setup command from node which is not part of ganesha cluster",
             )),
             GaneshaStep::Export { volume, on } => {
                 let volume = VolumeName::parse(volume).ok_or_else(no_such_volume)?;
                 // One that does not run reads the shared folder when it starts.
-                if !self.is_in_ganesha_cluster().await || !self.service_is("status").await {
+                if !self.is_in_ganesha_cluster().await? || !self.service_is("status").await {
                     return Ok(());
                 }
                 let failed =
@@ -93,14 +93,23 @@ impl LocalNode {
         }
     }
 
-    async fn is_in_ganesha_cluster(&self) -> bool {
-        let text = self.host.text_of(&format!("{SHARED}/{HA_CONF}"), CONF_BYTES_MAX).await;
-        let hosts = cluster_nodes(&text);
-        self.locate(&hosts).await.iter().any(|host| host.is_me)
+    /// Refuses if NFS-Ganesha runs here and the list of nodes cannot be read, as from a broken mount: it would go on exporting.
+    async fn is_in_ganesha_cluster(&self) -> Result<bool, Refusal> {
+        let file = format!("{SHARED}/{HA_CONF}");
+        let text = match self.host.text_if_there(&file, CONF_BYTES_MAX).await {
+            Err(error) if self.service_is("status").await => {
+                let why = crate::host::reason(&error);
+                return Err(Refusal::staged(format!(
+                    "NFS-Ganesha runs, and {file} cannot be read: {why}"
+                )));
+            }
+            text => text.unwrap_or_default(),
+        };
+        Ok(self.locate(&cluster_nodes(&text)).await.iter().any(|host| host.is_me))
     }
 
     async fn switch_ganesha(&self, on: bool) -> Result<(), Refusal> {
-        if !self.is_in_ganesha_cluster().await {
+        if !self.is_in_ganesha_cluster().await? {
             return Ok(());
         }
         let (word, action, unlinked, failed) = match on {

@@ -319,6 +319,14 @@ fn nfs_ganesha_gets_and_loses_exports_by_its_scripts() {
     calls(1, &[status, "dbus-send.sh DIR off v", "create-export-ganesha.sh DIR off v"]);
     field.must(2, "volume set v ganesha.enable on");
     calls(1, &[status, "dbus-send.sh DIR on v"]);
+    // As with a broken mount of the shared storage.
+    let folder = "cd /run/gluster/shared_storage/nfs-ganesha";
+    must(field.node(2), &format!("{folder} && mv ganesha-ha.conf kept && mkdir ganesha-ha.conf"));
+    let told = field.gluster(1, "volume set v ganesha.enable off");
+    assert!(told.exit != 0 && told.err.contains("ganesha-ha.conf cannot be read"), "{told:?}");
+    must(field.node(2), &format!("{folder} && rmdir ganesha-ha.conf && mv kept ganesha-ha.conf"));
+    let _may_be_on = field.gluster(1, "volume set v ganesha.enable on");
+    must(field.node(1), "rm /run/calls");
     field.must(1, "volume stop v");
     calls(1, &[status, "dbus-send.sh DIR off v"]);
     // As when Pacemaker's cluster cannot be taken down.
