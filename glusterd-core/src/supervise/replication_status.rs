@@ -64,7 +64,7 @@ pub struct BrickWorker {
     /// The session's number.
     pub session: u32,
     pub brick: String,
-    /// As the node calls itself.
+    /// The brick's host, for daemons of former builds. Those send their machine's name.
     pub node: String,
     /// Whether the session's monitor runs.
     pub runs: bool,
@@ -89,15 +89,13 @@ impl Supervisor {
     /// Of the bricks on this node, in the order of sessions and bricks.
     pub async fn workers(&self, view: &View, volume: &Volume) -> Vec<BrickWorker> {
         let mut found = Vec::new();
-        let name = self.host.text_of("/proc/sys/kernel/hostname", 256).await.trim().to_owned();
         for local in LocalSession::all(volume, view.me) {
             let (runs, trouble) = self.monitor_seen(&local.key());
             for (_, brick) in volume.local_bricks(view.me) {
-                let node = if name.is_empty() { brick.host.clone() } else { name.clone() };
                 found.push(BrickWorker {
                     session: local.session.number,
                     brick: brick.path.clone(),
-                    node,
+                    node: brick.host.clone(),
                     runs,
                     trouble: trouble.clone(),
                     report: self.worker_report(local, &brick.path).await,

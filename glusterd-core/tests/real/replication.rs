@@ -70,6 +70,10 @@ fn files_arrive_and_what_fails_is_named() {
         });
     };
     shows("Changelog Crawl");
+    // GlusterFS's scheduler waits for ever unless rows have the names of the bricks' hosts.
+    must(field.node(1), "hostname box");
+    assert!(field.must(1, &format!("{SESSION} status --xml")).contains("<primary_node>node1<"));
+    must(field.node(1), "hostname node1");
     arrives(&field, "first");
     let worker = r#"{volume="gv",secondary="node2::sv",brick_path="/srv/b/gv""#;
     measures(field.node(1), &format!(r#"glusterd_replication_worker{worker},state="Active"}}"#));

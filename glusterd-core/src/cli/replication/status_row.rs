@@ -72,7 +72,7 @@ impl StatusRow {
         secondary: &str,
     ) -> StatusRow {
         let trouble = Some(NODE_SILENT.to_owned());
-        let unheard = BrickWorker { node: brick.host.clone(), trouble, ..BrickWorker::default() };
+        let unheard = BrickWorker { trouble, ..BrickWorker::default() };
         let status =
             worker.map_or_else(|| OFFLINE.to_owned(), |worker| status(volume, session, worker));
         let worker = worker.unwrap_or(&unheard);
@@ -86,7 +86,8 @@ impl StatusRow {
         // Stock has nothing to say there, and scripts look at the word before it.
         let trouble = worker.trouble.clone().filter(|_| session.state == ReplicationState::Started);
         StatusRow {
-            node: worker.node.clone(),
+            // GlusterFS's scheduler finds the rows of bricks by it.
+            node: brick.host.clone(),
             primary: volume.name.to_string(),
             brick: brick.path.clone(),
             secondary_user: session.secondary.login().to_owned(),
