@@ -101,6 +101,10 @@ impl Supervisor {
         if !self.is_due(key, LOOK) {
             return None;
         }
+        // With another key or a jump host, what this login says would not be what the workers meet.
+        if ["ssh-command", "ssh-options"].iter().any(|name| session.setting(name).is_some()) {
+            return Some(Some(SessionTrouble::WorkersFail));
+        }
         let secret = format!("{}/geo-replication/secret.pem", self.host.dirs().work);
         let port = session.setting("ssh-port").unwrap_or("22");
         let login = format!("{}@{}", session.secondary.login(), session.secondary.host);

@@ -63,7 +63,8 @@ impl SessionTrouble {
         match self {
             SessionTrouble::KeyRefused => format!(
                 "Bring the keys of all nodes there: 'gluster system:: execute gsec_create', then '{command} \
-                 create push-pem force'"
+                 {}'",
+                create(session)
             ),
             SessionTrouble::HostUnknown => {
                 format!("Let every node know {}, by DNS or /etc/hosts", secondary.host)
@@ -95,11 +96,15 @@ impl SessionTrouble {
 
 /// The commands that create the session again with its settings. Without `ignore-deletes` it would delete files at the other site.
 fn anew(session: &ReplicationSession) -> String {
-    let port =
-        session.setting("ssh-port").map(|port| format!("ssh-port {port} ")).unwrap_or_default();
     let settings =
         session.settings.iter().map(|(name, value)| format!(", 'config {name} \"{value}\"'"));
-    format!("'create {port}push-pem force'{}", String::from_iter(settings))
+    format!("'{}'{}", create(session), String::from_iter(settings))
+}
+
+/// Without the session's port the command would try port 22.
+fn create(session: &ReplicationSession) -> String {
+    let port = session.setting("ssh-port").map(|port| format!("ssh-port {port} "));
+    format!("create {}push-pem force", port.unwrap_or_default())
 }
 
 pub fn complaint(said: &str) -> SessionTrouble {
@@ -121,6 +126,8 @@ mod tests {
         for step in ["'create ssh-port 2222 push-pem force'", "'config ignore-deletes \"true\"'"] {
             assert!(remedy.contains(step), "{remedy}");
         }
+        let remedy = SessionTrouble::KeyRefused.remedy(&volume, &session);
+        assert!(remedy.ends_with("far::sv create ssh-port 2222 push-pem force'"), "{remedy}");
     }
 
     #[test]
