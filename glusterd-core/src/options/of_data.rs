@@ -37,6 +37,7 @@ const KEYS: &[&str] = &[
     // Bricks count, sign and log all changes; a gap is never made up for.
     "features.quota",
     "features.inode-quota",
+    "feature.simple-quota*",
     "features.bitrot",
     "features.scrub",
     "geo-replication.*",
