@@ -103,6 +103,12 @@ pub fn init(settings: &Settings) -> io::Result<LogControl> {
     let subscriber = tracing_subscriber::registry().with(layer);
     tracing::subscriber::set_global_default(subscriber)
         .map_err(|error: SetGlobalDefaultError| io::Error::other(error))?;
+    // A panic ends one task alone, and a daemon has no standard error.
+    let print = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        tracing::error!(%panic, "a task has ended by a fault of this program: restart glusterd, and report this line");
+        print(panic);
+    }));
     Ok(control)
 }
 

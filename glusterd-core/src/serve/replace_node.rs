@@ -282,7 +282,9 @@ fn is_whole_without(volume: &Volume, node: NodeId) -> bool {
     let Layout { kind, arbiter, redundancy, .. } = volume.layout;
     let is_elsewhere = |brick: &&Brick| brick.node != node;
     volume.bricks.chunks(volume.layout.leaf()).all(|set| match kind {
-        Kind::Replicate => set[..set.len() - arbiter as usize].iter().any(|b| is_elsewhere(&b)),
+        Kind::Replicate => {
+            set[..set.len().saturating_sub(arbiter as usize)].iter().any(|b| is_elsewhere(&b))
+        }
         Kind::Disperse => {
             set.iter().filter(is_elsewhere).count() + redundancy as usize >= set.len()
         }
