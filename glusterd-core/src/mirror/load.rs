@@ -193,6 +193,7 @@ impl Mirror {
             let is_name =
                 |id: &NodeId| !id.0.is_nil() && name.eq_ignore_ascii_case(&id.to_string());
             let Some(id) = NodeId::parse(&name).filter(is_name) else { continue };
+            // `Mirror::read` takes an empty file for a missing one, but here its name tells of a peer.
             let read = disk::read(&folder.join(&name)).map_err(|error| error.to_string());
             let peer = read.and_then(|text| {
                 let peer = parse::peer(&text).map_err(|error| error.to_string())?;

@@ -254,8 +254,8 @@ pub trait Operation: Send + Sync {
         CLI_TIMEOUT
     }
 
-    /// Of a command with new bricks: repeats the checks of what clients and bricks do, if more than some seconds have passed since the plan of `commit` began, as
-    /// with slow disks or hook scripts.
+    /// Repeats the checks of what clients and bricks do. It is called before a commit with new bricks whose plan began more than
+    /// three seconds ago, as with slow disks or hook scripts.
     ///
     /// # Errors
     /// The text for the user; the change is not made then.

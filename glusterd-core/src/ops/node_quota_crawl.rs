@@ -230,8 +230,9 @@ impl QuotaCrawl {
     async fn visit(&self, brick: &Brick) -> Visit {
         let (host, name, path) = (&self.host, &self.asked.name, &brick.path);
         let is_counted = async || {
-            let note = host.read(&note_of(&**host, name, brick), 0).await;
-            self.enabled && note.is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+            let is_missing = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
+            self.enabled
+                && host.read(&note_of(&**host, name, brick), 0).await.is_err_and(is_missing)
         };
         if is_counted().await {
             return Visit::NotWanted;
@@ -243,6 +244,7 @@ impl QuotaCrawl {
         // A late clean-up would end the count of a quota that is on again.
         let Some((volume, brick)) = &self.current(brick) else { return Visit::NotWanted };
         let is_down = self.supervisor.brick(name, path).is_none();
+        // The note is read once more, since a crawl may have come through in the meantime.
         if is_down || self.enabled && is_counting(&**host, name, brick).await || is_counted().await
         {
             return Visit::Waits;

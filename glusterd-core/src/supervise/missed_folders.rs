@@ -100,6 +100,7 @@ async fn from_start(host: &dyn Host, log: &str, length: Option<u64>) -> io::Resu
     from_last_start(host, log).await
 }
 
+/// The first lines of the last process in a log.
 async fn from_last_start(host: &dyn Host, log: &str) -> io::Result<String> {
     let (mut end, _) = host.read_part(log, 0, 0).await?;
     for _ in 0..PARTS_MAX {
