@@ -1,12 +1,12 @@
 //! What each node of a pool does for the store by itself: it records its address, renews its certificates, and becomes a
-//! master when it is chosen. The leader takes the vote from masters that are chosen no more.
+//! master when it is chosen. The leader takes the vote from masters that are chosen no more (`votes`).
 //!
 //! A node compares what there is with what should be, and does what is missing: whenever something has changed, and
 //! each half minute. Doing it twice is harmless.
 
 use crate::consensus::directory::{StoreDirectory, storage_error};
 use crate::consensus::node::RaftNode;
-use crate::consensus::raft_types::{ClusterStatus, MemberInfo, MemberStatus};
+use crate::consensus::raft_types::{ClusterStatus, MemberInfo};
 use crate::membership::masters::{choose_masters, followers};
 use crate::membership::pool_file::PoolFile;
 use crate::membership::start::start_master_if_usable;
@@ -20,7 +20,7 @@ use coord_api::{
 };
 use futures_util::StreamExt;
 use parking_lot::Mutex;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -59,11 +59,11 @@ pub fn start(store: &LocalStore) {
     store.maintenance.set(MaintenanceGuard { over, ended }).ok();
 }
 
-struct Maintenance {
-    store: LocalStore,
-    c: Arc<dyn Coordinator>,
+pub(super) struct Maintenance {
+    pub(super) store: LocalStore,
+    pub(super) c: Arc<dyn Coordinator>,
     /// Since when nodes that should be masters have not become any.
-    absent_since: Mutex<HashMap<String, Instant>>,
+    pub(super) absent_since: Mutex<HashMap<String, Instant>>,
     /// Since when a former authority is trusted beside the present one.
     former_authority_since: Mutex<Option<Instant>>,
 }
@@ -100,11 +100,11 @@ impl Maintenance {
         }
     }
 
-    fn name(&self) -> &str {
+    pub(super) fn name(&self) -> &str {
         &self.store.config.name
     }
 
-    fn status(&self) -> ClusterStatus {
+    pub(super) fn status(&self) -> ClusterStatus {
         self.store.access().status()
     }
 
@@ -114,7 +114,7 @@ impl Maintenance {
     }
 
     /// The member in this process, if it leads.
-    fn leader(&self) -> Option<Arc<RaftNode>> {
+    pub(super) fn leader(&self) -> Option<Arc<RaftNode>> {
         self.store.node().filter(|node| node.leads())
     }
 
@@ -314,82 +314,6 @@ impl Maintenance {
                 Ok(None)
             }
         }
-    }
-
-    /// The leader marks a master that has been away for too long, if there is another node for its place. A node that
-    /// comes back removes its mark itself. While the masters become fewer it does not wait: those that are up are the ones to stay.
-    /// Returns whether it has marked one.
-    async fn mark_lost_master(
-        &self,
-        nodes: &[&str],
-        masters: &[String],
-        lost: &[&str],
-    ) -> Result<bool> {
-        let is_spare = |name: &&str| !lost.contains(name) && !masters.iter().any(|m| m == name);
-        let Some(node) = self.leader().filter(|_| nodes.iter().any(is_spare)) else {
-            self.absent_since.lock().clear();
-            return Ok(false);
-        };
-        let status = self.status();
-        let limit = self.store.config.lost_after;
-        let chosen = Vec::from_iter(status.voters().filter(|it| masters.contains(&it.info.name)));
-        let is_shrinking = chosen.len() == masters.len() && status.voters().count() > masters.len();
-        let asked =
-            chosen.iter().filter(|it| is_shrinking && !lost.contains(&it.info.name.as_str()));
-        let asked: BTreeSet<u64> = asked.map(|it| it.node).collect();
-        let answering = node.answering(&asked, |_| false).await;
-        let is_away =
-            |name: &String| match status.members.iter().find(|member| member.info.name == *name) {
-                Some(MemberStatus { node: id, .. }) => {
-                    asked.contains(id) && !answering.contains(id)
-                        || node.lost_contact(*id).is_some_and(|lost| lost.since.elapsed() > limit)
-                }
-                None => {
-                    let mut absent = self.absent_since.lock();
-                    absent.entry(name.clone()).or_insert_with(Instant::now).elapsed() > limit
-                }
-            };
-        self.absent_since.lock().retain(|name, _| masters.contains(name));
-        let gone = masters
-            .iter()
-            .find(|name| **name != self.name() && !lost.contains(&name.as_str()) && is_away(name));
-        let Some(name) = gone else { return Ok(false) };
-        tracing::warn!(name, "a master is away: another node takes its place");
-        self.c.txn(Txn::new().put(&own_key("lost", name)?, "")).await.map(|_| true)
-    }
-
-    /// Two masters would both have to be up. So the leader gives the third one its vote, which cannot ask for it while it is away.
-    async fn promote_third_master(&self, masters: &[String]) -> Result<()> {
-        let Some(node) = self.leader().filter(|_| masters.len() >= 3) else { return Ok(()) };
-        let (voters, others): (Vec<_>, Vec<_>) =
-            node.members().into_iter().partition(|it| it.votes);
-        let is_missing =
-            |name: &String| masters.contains(name) && voters.iter().all(|it| it.info.name != *name);
-        match others.iter().find(|it| voters.len() == 2 && is_missing(&it.info.name)) {
-            Some(third) => node.promote(third.node).await,
-            None => Ok(()),
-        }
-    }
-
-    /// The leader takes the vote from one that should not have it, once all others have theirs.
-    async fn retire_surplus_master(&self, masters: &[String], lost: &[&str]) -> Result<()> {
-        let Some(node) = self.leader() else { return Ok(()) };
-        let status = self.status();
-        let votes = |name: &String| status.voters().any(|master| master.info.name == *name);
-        if masters.is_empty() || !masters.iter().all(votes) {
-            return Ok(());
-        }
-        let surplus = Vec::from_iter(status.voters().filter(|it| !masters.contains(&it.info.name)));
-        // One that is away goes first, since those that are up may be needed for the majority until then.
-        let asked =
-            surplus.iter().filter(|it| surplus.len() > 1 && !lost.contains(&it.info.name.as_str()));
-        let there = node.answering(&asked.map(|it| it.node).collect(), |_| false).await;
-        let Some(master) = surplus.iter().min_by_key(|it| there.contains(&it.node)) else {
-            return Ok(());
-        };
-        node.retire(master.node).await?;
-        tracing::info!(name = %master.info.name, "is no master of the store any more");
-        Ok(())
     }
 }
 

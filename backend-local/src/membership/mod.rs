@@ -18,6 +18,7 @@ mod repeat;
 mod start;
 mod store;
 mod store_membership;
+mod votes;
 
 pub use config::{KnownMasters, LocalConfig};
 pub use forced::{
