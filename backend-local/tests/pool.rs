@@ -403,6 +403,35 @@ async fn a_master_that_stays_away_is_replaced() {
     pool.end().await;
 }
 
+/// As when machines that were installed anew answer at the masters' addresses for a while.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_strangers_have_refused_still_becomes_a_master() {
+    let mut pool = Pool::start(4).await;
+    until_masters(&mut pool, ["n0", "n1", "n2"]).await;
+    declare(&pool.handle(0)).await;
+    put(&pool.handle(3), "a", "1").await;
+    let space = Prefix::all(&Space::new("config").unwrap());
+    let mut watch = pool.handle(3).watch(space, WatchOpts::default());
+    watch.next().await.unwrap();
+    // The node has recorded itself by then, and watches the members.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let (addresses, mut strangers) = (pool.addresses.clone(), Vec::new());
+    for (n, listen) in addresses[..3].iter().enumerate() {
+        pool.stop(n).await;
+        strangers.push(LocalStore::open(&pool.config(7 + n, listen)).await.unwrap());
+    }
+    let refused = async { while watch.next().await.is_some() {} };
+    tokio::time::timeout(SOON, refused).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    for (n, stranger) in strangers.into_iter().enumerate() {
+        stranger.shut_down().await;
+        pool.open(n, &addresses[n]).await;
+    }
+    pool.wish(0, &["n0", "n1", "n2", "n3"]).await;
+    pool.masters(4).await;
+    pool.end().await;
+}
+
 async fn until_masters(pool: &mut Pool, names: [&str; 3]) {
     let deadline = Instant::now() + SOON;
     loop {

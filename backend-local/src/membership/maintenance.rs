@@ -76,7 +76,8 @@ impl Maintenance {
             self.restart_member().await;
             tokio::time::sleep(RETRY_PAUSE).await;
         }
-        let mut changes = self.c.watch(Prefix::all(&own_space()), WatchOpts::default());
+        let watch = || self.c.watch(Prefix::all(&own_space()), WatchOpts::default());
+        let mut changes = watch();
         loop {
             let before = self.roles();
             let pause = match self.round().await {
@@ -91,7 +92,11 @@ impl Maintenance {
             };
             let access = self.store.access();
             tokio::select! {
-                event = changes.next() => if event.is_none() { return },
+                // A refusal ends the watch, and may pass: another machine may have answered at a master's address.
+                event = changes.next() => if event.is_none() {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                    changes = watch();
+                },
                 // The store has no records of leaders and voters.
                 () = access.status_changed() => {}
                 () = tokio::time::sleep(pause) => {}
