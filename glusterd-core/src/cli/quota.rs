@@ -7,7 +7,7 @@
 //! Facts: glusterd-quota.c:490-1380, 1597-1760, 2027-2190; glusterd-utils.c:12700-12830 (v10.3).
 
 use super::common::{self, CommandArgs, PoolStatus, STAGING, all_done, done_here, some_holders};
-use crate::model::{Brick, LimitKind, QUOTA_LIMITS_MAX, QuotaLimit, Refusal, Volume};
+use crate::model::{Brick, LimitKind, QUOTA_LIMITS_MAX, QuotaLimit, ROOT_GFID, Refusal, Volume};
 use crate::ops::{Access, ChangeQuota, Commit, Operation, PlanContext, QuotaStep};
 use crate::options::{self, OptionMap, number};
 use crate::rpc::Dict;
@@ -26,8 +26,6 @@ pub mod form {
     pub const REMOVE_OBJECTS: u32 = 14;
     pub const ENABLE_OBJECTS: u32 = 15;
 }
-
-const ROOT: Uuid = Uuid::from_u128(1);
 
 /// Names in texts, by number.
 const NAMES: [&str; 17] = [
@@ -190,7 +188,7 @@ impl QuotaCommand {
             Some((hard, soft)) => QuotaStep::SetLimit { path: path.clone(), objects, hard, soft },
             None => QuotaStep::RemoveLimit { path: path.clone(), objects, listed },
         };
-        let is_root = gfid == ROOT;
+        let is_root = gfid == ROOT_GFID;
         if is_root && !listed && !self.is_removal() {
             refuse_unreached_set(cx, volume, "Nothing has been changed").await?;
         }

@@ -7,6 +7,7 @@
 
 use super::former_files::file_of_volume;
 use super::reason;
+use crate::model::ROOT_GFID;
 use rustix::io::Errno;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -22,7 +23,6 @@ const FRAGMENTS_MAX: usize = 2000;
 const BLAME_EXAMINED_MAX: usize = 10_000;
 /// Ids of copies that an answer has room for.
 const BLAMED_MAX: usize = 16;
-const ROOT: Uuid = Uuid::from_u128(1);
 
 /// By gfid. Fragments of a file can be put together only if their versions are the same.
 pub type FragmentVersions = BTreeMap<Uuid, String>;
@@ -51,7 +51,7 @@ pub(super) fn path_of(brick: &str, gfid: Uuid) -> String {
 /// None was found, and not all that wait to be healed could be looked at.
 pub(super) fn unhealed_file(brick: &str, ids: &[String]) -> io::Result<Option<Uuid>> {
     if ids.is_empty() {
-        return Ok(file_of_volume(brick, None)?.map(|_| ROOT));
+        return Ok(file_of_volume(brick, None)?.map(|_| ROOT_GFID));
     }
     let (mut none_found, mut lacks_names) = (Ok(None), vec![false; ids.len()]);
     // One file for each choice of bricks that are blamed together.
@@ -63,7 +63,7 @@ pub(super) fn unhealed_file(brick: &str, ids: &[String]) -> io::Result<Option<Uu
         }
         let gfid = gfid?;
         // A new copy is marked as lacking everything, also if there is nothing.
-        if gfid == ROOT && matches!(file_of_volume(brick, None), Ok(None)) {
+        if gfid == ROOT_GFID && matches!(file_of_volume(brick, None), Ok(None)) {
             continue;
         }
         let path = path_of(brick, gfid);
@@ -91,7 +91,7 @@ pub(super) fn lacking_names(brick: &str, ids: &[String]) -> io::Result<BTreeSet<
     for gfid in indexed(brick)?.take(EXAMINED_MAX) {
         let gfid = gfid?;
         // A new copy is marked as lacking everything, also if there is nothing.
-        if gfid == ROOT && matches!(file_of_volume(brick, None), Ok(None)) {
+        if gfid == ROOT_GFID && matches!(file_of_volume(brick, None), Ok(None)) {
             continue;
         }
         let path = path_of(brick, gfid);
@@ -187,7 +187,9 @@ pub(super) fn fragment_versions(
         Some(gfids) => gfids,
         None if file_of_volume(brick, None)?.is_none() => Vec::new(),
         // A brick that was replaced a moment ago lacks everything, and no index says so yet.
-        None => indexed(brick)?.take(FRAGMENTS_MAX).chain([Ok(ROOT)]).collect::<io::Result<_>>()?,
+        None => {
+            indexed(brick)?.take(FRAGMENTS_MAX).chain([Ok(ROOT_GFID)]).collect::<io::Result<_>>()?
+        }
     };
     let version = |gfid: Uuid| {
         let mut version = [0u8; 16];

@@ -4,6 +4,9 @@ use super::names::{NodeId, strip_dash_path};
 use super::snapshot_origin::BrickMount;
 use serde::{Deserialize, Serialize};
 
+/// The gfid of every volume's root.
+pub const ROOT_GFID: uuid::Uuid = uuid::Uuid::from_u128(1);
+
 /// Where the file systems of snapshots are mounted, in a folder for each brick; compiled into stock as well.
 pub const SNAPSHOT_MOUNTS: &str = "/run/gluster/snaps";
 /// Where the top of a btrfs is mounted for a moment, to make or remove a snapshot.

@@ -28,7 +28,8 @@ mod volume;
 mod word;
 
 pub use brick::{
-    BTRFS_MOUNTS, Brick, BrickRef, BrickSpec, SNAPSHOT_MOUNTS, is_in_snapshot_mounts, overlaps,
+    BTRFS_MOUNTS, Brick, BrickRef, BrickSpec, ROOT_GFID, SNAPSHOT_MOUNTS, is_in_snapshot_mounts,
+    overlaps,
 };
 pub use file_operations::FILE_OPERATIONS;
 pub use file_state::FileState;
