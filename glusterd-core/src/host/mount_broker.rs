@@ -8,6 +8,7 @@ use super::access_list::open_to_user;
 use super::files::{blocking, is_folder_of_root};
 use super::mount_rules::{MountRule, rules};
 use super::{Command, Exit, Host};
+use crate::model::server_port;
 use nix::libc::{EACCES, EAGAIN, EINVAL, EIO, ENOENT, EPERM};
 use nix::unistd::{Gid, Group, User, chown, mkdtemp};
 use parking_lot::Mutex;
@@ -135,7 +136,7 @@ impl MountBroker {
         let words = arguments.iter().filter(is_users).map(|argument| format!("--{argument}"));
         let target = place.folder.display().to_string();
         let own = [MOUNT_OPTIONS, &log, "-p", &format!("{target}{PID_FILE}"), &target];
-        let command = Command::new(GLUSTERFS).args(words).args(own);
+        let command = Command::new(GLUSTERFS).args(words).args(server_port()).args(own);
         match self.host.run(&command, MOUNT_BOUND).await {
             Ok(Exit::Code(0)) => Ok(place.link.display().to_string()),
             outcome => {

@@ -43,7 +43,8 @@ pub use op_version::{OP_VERSION_10, OP_VERSION_11, OP_VERSION_MAX, OP_VERSION_MI
 pub use option_list::{OptionList, boolean};
 pub use pace::Pace;
 pub use peer::{
-    DAEMON_PORT, Global, Peer, PeerState, Sweep, SweepChange, daemon_port, set_daemon_port,
+    DAEMON_PORT, Global, Peer, PeerState, Sweep, SweepChange, daemon_port, server_port,
+    set_daemon_port,
 };
 pub use quota::{LimitKind, QUOTA_LIMITS_MAX, QuotaLimit, QuotaList};
 pub use quoted::quoted;

@@ -19,6 +19,12 @@ pub fn daemon_port() -> u16 {
     LISTEN_PORT.load(Ordering::Relaxed)
 }
 
+/// For programs that fetch their volfile from this daemon.
+pub fn server_port() -> Option<String> {
+    let port = daemon_port();
+    (port != DAEMON_PORT).then(|| format!("--volfile-server-port={port}"))
+}
+
 /// To be called once, before anything connects.
 pub fn set_daemon_port(port: u16) {
     LISTEN_PORT.store(port, Ordering::Relaxed);

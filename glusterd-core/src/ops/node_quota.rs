@@ -13,8 +13,7 @@ use super::node_locks::{GLUSTERFS, MOUNT_BOUND, make_mount_folder, remove_mount_
 use super::quota::{QuotaStep, QuotaUsage, limit_attribute};
 use super::quota_usage::read_all;
 use crate::host::{Command, Host, Process, ProcessRef, in_own_task, reason};
-use crate::model::{Refusal, Volume, VolumeName};
-use crate::supervise::server_port;
+use crate::model::{Refusal, Volume, VolumeName, server_port};
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;

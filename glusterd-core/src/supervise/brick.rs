@@ -6,10 +6,10 @@
 //! Facts: xlators/mgmt/glusterd/src/glusterd-utils.c:2077-2385 (command line), :2430-2495 and
 //! :6267-6495 (multiplexing), :6934-7070 (restart) (v10.3).
 
-use super::launch::{GLUSTERFSD, LaunchContext, server_port};
+use super::launch::{GLUSTERFSD, LaunchContext};
 use super::record::{BrickKey, BrickRecords, Running, State, bricks_of};
 use crate::host::{Command, Dirs, Process};
-use crate::model::{Brick, OptionList, Volume, VolumeName, strip_dash_path};
+use crate::model::{Brick, OptionList, Volume, VolumeName, server_port, strip_dash_path};
 use crate::store::View;
 use std::collections::BTreeSet;
 

@@ -4,7 +4,6 @@
 //! glusterd-svc-mgmt.c:145-250 (v10.3).
 
 use crate::host::{Command, Dirs};
-use crate::model::{DAEMON_PORT, daemon_port};
 use crate::store::View;
 use std::ops::RangeInclusive;
 
@@ -44,12 +43,6 @@ impl Default for LaunchSettings {
             valgrind: None,
         }
     }
-}
-
-/// For programs that fetch their volfile from this daemon.
-pub fn server_port() -> Option<String> {
-    let port = daemon_port();
-    (port != DAEMON_PORT).then(|| format!("--volfile-server-port={port}"))
 }
 
 /// Everything a command line is made from, besides the daemon it is for.

@@ -67,7 +67,7 @@ mod volume_notes;
 pub use barrier::BarrierError;
 pub use connectors::Connectors;
 pub use disk_reads::{DiskReads, disk_of};
-pub use launch::{LaunchSettings, ValgrindTool, server_port};
+pub use launch::{LaunchSettings, ValgrindTool};
 pub use lost_disk::{LOST_DISK, lost_disk};
 pub use newer_volumes::{MemberVolumes, VolumeBricks};
 pub use process_client::{ProcessCall, ProcessClient, SocketClient};

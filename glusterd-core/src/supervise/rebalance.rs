@@ -6,10 +6,10 @@
 //!
 //! Facts: xlators/mgmt/glusterd/src/glusterd-rebalance.c:94-345, glusterd-utils.c:9546 (v10.3).
 
-use super::launch::{GLUSTERFS, LaunchContext, server_port};
+use super::launch::{GLUSTERFS, LaunchContext};
 use super::record::State;
 use crate::host::Command;
-use crate::model::{NodeId, Task, Volume};
+use crate::model::{NodeId, Task, Volume, server_port};
 use uuid::Uuid;
 
 /// `rebalance-command` of XLATOR_DEFRAG that makes the process end.

@@ -6,10 +6,10 @@
 //! Facts: xlators/mgmt/glusterd/src/glusterd-svc-mgmt.c:145-250, glusterd-{quotad,bitd,scrub,snapd,
 //! gfproxyd}-svc.c (v10.3).
 
-use super::launch::{GLUSTERFS, GLUSTERFSD, LaunchContext, server_port};
+use super::launch::{GLUSTERFS, GLUSTERFSD, LaunchContext};
 use super::record::State;
 use crate::host::{Command, Dirs};
-use crate::model::{Kind, NodeId, Volume, VolumeId};
+use crate::model::{Kind, NodeId, Volume, VolumeId, server_port};
 use crate::store::View;
 use xxhash_rust::xxh64::xxh64;
 

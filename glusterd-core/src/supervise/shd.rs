@@ -5,11 +5,11 @@
 //! Facts: xlators/mgmt/glusterd/src/glusterd-shd-svc.c:265-785, glusterd-svc-helper.c:473-1060,
 //! glusterd-utils.c:8898-8912 (v10.3).
 
-use super::launch::{GLUSTERFS, LaunchContext, server_port};
+use super::launch::{GLUSTERFS, LaunchContext};
 use super::record::State;
 use super::service::{SELF_HEAL, Stamp, stamp};
 use crate::host::Command;
-use crate::model::{Volume, VolumeName};
+use crate::model::{Volume, VolumeName, server_port};
 use crate::store::View;
 use std::collections::BTreeMap;
 use std::time::Duration;
