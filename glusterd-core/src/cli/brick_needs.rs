@@ -6,12 +6,31 @@
 
 use super::bricks::PlacedBrick;
 use super::common::{STAGING, all_done, holders};
-use crate::model::{NodeId, Refusal, Volume};
+use crate::model::{DAEMON_PORT, NodeId, Refusal, Volume, daemon_port};
 use crate::ops::{CheckEncryption, MakeChangelogFolder, NodeError, PlanContext};
 use crate::options::OptionChange;
+use crate::store::View;
 use std::collections::BTreeSet;
 
 pub const CHANGELOG_FOLDER: &str = "changelog.changelog-dir";
+
+/// GlusterFS's server of snapshots gets their volfiles at port 24007 alone, and loads as root whatever a user would serve it there.
+///
+/// # Errors
+/// The change switches it on, and the daemons have another port.
+pub fn refuse_snapd_at_other_port(view: &View, change: &OptionChange) -> Result<(), Refusal> {
+    let is_on = |volume: &Volume| volume.options.is_on("features.uss");
+    let mut volumes = change.before_and_after(&view.volumes);
+    match daemon_port() != DAEMON_PORT
+        && volumes.any(|(before, after)| is_on(after) && !is_on(before))
+    {
+        true => Err(Refusal::staged(format!(
+            "features.uss works only where glusterd listens at port {DAEMON_PORT}. Mount an active snapshot as \
+             HOST:/snaps/SNAPSHOT/VOLUME instead."
+        ))),
+        false => Ok(()),
+    }
+}
 
 /// What a volume's options ask of each node with a brick of it.
 #[derive(Default)]

@@ -3,7 +3,7 @@
 //! What is legal and what changes is decided in `options`; here requests are read, graphs and
 //! nodes are brought in. Facts: glusterd-handler.c:1900-2010; glusterd-hooks.c:150-215 (v10.3).
 
-use super::brick_needs::check_changed_needs;
+use super::brick_needs::{check_changed_needs, refuse_snapd_at_other_port};
 use super::brick_translators::refuse_other_translators;
 use super::common::{self, CommandArgs, STAGING, blamed};
 use super::compression::check_compression;
@@ -115,6 +115,7 @@ impl Operation for SetVolume {
         check_compression(cx.view, &change)?;
         refuse_other_translators(cx, &change)?;
         refuse_unreadable_changelog(cx.view, &change)?;
+        refuse_snapd_at_other_port(cx.view, &change)?;
         check_changed_needs(cx, &change).await?;
         check_shards(cx, &change).await?;
         refuse_stale_attributes(cx, &change).await?;

@@ -3,7 +3,7 @@
 //! Pure. A new one is a row in `RISKS`.
 
 use super::finding::{Finding, Severity, finding, of_volume};
-use crate::model::{Kind, Volume, VolumeSnapshot, is_misread_switch};
+use crate::model::{DAEMON_PORT, Kind, Volume, VolumeSnapshot, daemon_port, is_misread_switch};
 use crate::options::{COMPRESSION, TABLE, check_conversion, lacking_protection};
 use crate::store::View;
 
@@ -22,6 +22,11 @@ const RISKS: &[Risk] = &[
         QUORUM_TYPE,
         |volume, value| volume.layout.kind == Kind::Replicate && value == "none",
         "copies may be written apart from each other, and then nobody knows which one is right",
+    ),
+    (
+        "features.uss",
+        |_, value| crate::model::boolean(value) == Some(true) && daemon_port() != DAEMON_PORT,
+        "mounts and the server of snapshots call port 24007, where glusterd does not listen and any user of a node can answer",
     ),
     (
         "cluster.ensure-durability",

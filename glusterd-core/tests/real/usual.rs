@@ -148,6 +148,8 @@ fn a_pool_lives_on_another_port() {
         info.matches("Number of entries: 0").count() == 3
     };
     field.until("the self-heal daemons serve", SETTLE, healed);
+    let refused = field.gluster(1, "volume set v features.uss on");
+    assert!(refused.err.contains("listens at port 24007"), "{refused:?}");
 }
 
 /// As many nodes have it in their fstab.
