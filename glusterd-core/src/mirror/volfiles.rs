@@ -6,6 +6,13 @@ use crate::model::Volume;
 use crate::store::View;
 use crate::volgen::{self, ServiceVolfile};
 use std::io;
+use std::path::Path;
+
+/// The name of the volfile beside it, if `path` is the link that `supervise/renamed.rs` makes for a brick's former name.
+fn linked_volfile(path: &Path) -> Option<String> {
+    let target = std::fs::read_link(path).ok()?.into_os_string().into_string().ok()?;
+    (target.ends_with(".vol") && !target.contains('/')).then_some(target)
+}
 
 impl Mirror {
     /// Writes the volfiles of everything in `view`, and nothing else.
@@ -32,12 +39,22 @@ impl Mirror {
                 continue;
             }
             let path = dir.join(name);
-            let done = disk::put(&path, self.filtered(&path, text.clone()));
+            let text = self.filtered(&path, text.clone());
+            // The node may have got a former name back.
+            let done = match linked_volfile(&path) {
+                Some(_) => disk::remove(&path).and_then(|_| disk::put(&path, text)),
+                None => disk::put(&path, text),
+            };
             // What cannot be written is served all the same, and clients have to hear of it.
             changed |= report.note(&path, done).unwrap_or(true);
         }
         let keep: Names = files.iter().map(|(name, _)| name.clone()).collect();
-        let gone = disk::sweep(&dir, &keep, |name| name.ends_with(".vol"));
+        let is_left = |name: &str| {
+            name.ends_with(".vol")
+                && !keep.contains(name)
+                && linked_volfile(&dir.join(name)).is_none_or(|it| !keep.contains(&it))
+        };
+        let gone = disk::sweep(&dir, &keep, is_left);
         changed |= report.note(&dir, gone).unwrap_or(false);
         if changed {
             report.volumes.insert(volume.name.clone());

@@ -116,6 +116,7 @@ impl Supervisor {
             // It serves its clients whether or not its folder can be read at this moment.
             (Some(running), _) => {
                 self.let_writers_go(volume, brick, &running).await;
+                self.link_former_name(view, volume, brick).await;
                 running
             }
             (None, Some(why)) => return Err(why.clone()),

@@ -1,12 +1,13 @@
 //! Bricks that run since their node had another name.
 //!
 //! A process keeps its command line, with the former name in it, and serves on: bricks are known by volume and path.
-//! Its pid file is called by the present name, where tools and the next daemon look for it.
+//! Its pid file is called by the present name, where tools and the next daemon look for it. Stock's daemon knows nothing of former names,
+//! so links lead it to the volfile that the process asks for and to its socket.
 
-use super::brick::is_adoptable;
+use super::brick::{free_socket, is_adoptable};
 use super::record::BrickKey;
 use super::supervisor::Supervisor;
-use crate::host::Process;
+use crate::host::{Command, Process};
 use crate::model::{Brick, Volume, strip_dash_path};
 use crate::store::View;
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use tokio::time::timeout;
 
 /// Longest wait for the name service.
 const NAME_TIMEOUT: Duration = Duration::from_secs(2);
+const LINK_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Supervisor {
     /// The process that this pid file names, if it is the brick's.
@@ -92,9 +94,7 @@ impl Supervisor {
     /// Whether the process of this brick asks for its volfiles by a name that no brick here has any more. It hears of no change once
     /// that name is given up, so bricks that are started anew do not join it.
     pub(super) async fn calls_former_name(&self, view: &View, key: &BrickKey) -> bool {
-        let Some(server) = self.server_of(key).await else { return false };
-        let mut own = view.volumes.values().flat_map(|it| it.local_bricks(view.me));
-        !own.any(|(_, brick)| brick.host == server)
+        self.server_of(key).await.is_some_and(|server| !is_in_use(view, &server))
     }
 
     pub(super) async fn rename_brick(&self, view: &View, key: &BrickKey) {
@@ -106,6 +106,45 @@ impl Supervisor {
         });
         if let Some(former) = former.filter(|former| *former != pid_file) {
             self.move_pid_file(&former, &pid_file).await;
+            self.link_former_name(view, volume, brick).await;
+        }
+    }
+
+    /// If the brick's process has got it under another name.
+    pub(super) async fn link_former_name(&self, view: &View, volume: &Volume, brick: &Brick) {
+        let dirs = self.host.dirs();
+        let Some(process) = self.host.process_of(&dirs.brick_pid_file(volume, brick)).await else {
+            return;
+        };
+        let host = former_host(&process, volume, brick).filter(|host| !is_in_use(view, host));
+        let Some(host) = host else { return };
+        // Another node may have that name by now, and a brick at the same path.
+        if !volume.bricks.iter().any(|it| it.host == host && it.path == brick.path) {
+            let former = Brick { host: host.to_owned(), ..brick.clone() };
+            let present = dirs.brick_volfile(volume, brick);
+            let name = present.rsplit('/').next().unwrap_or_default();
+            self.link(name, &dirs.brick_volfile(volume, &former)).await;
+        }
+        let usual = dirs.brick_socket(volume, brick);
+        let is_free = free_socket(dirs, volume, brick, &self.bricks.lock()) == usual;
+        // Of a shared process stock's daemon reads the socket in the command line.
+        if let Some(socket) = process.option("-S").filter(|it| *it != usual && is_free)
+            && !process.has("--brick-mux")
+            && !self.is_socket_of_former_process(&usual).await
+        {
+            self.link(socket, &usual).await;
+        }
+    }
+
+    async fn link(&self, target: &str, path: &str) {
+        let link = Command::new("/bin/ln").args(["-sfT", "--", target, path]);
+        let exit = self.host.run(&link, LINK_TIMEOUT).await;
+        if !exit.as_ref().is_ok_and(|it| it.is_success()) {
+            tracing::warn!(
+                path,
+                ?exit,
+                "under GlusterFS's daemon a renamed brick would take no options until its restart"
+            );
         }
     }
 
@@ -120,6 +159,23 @@ impl Supervisor {
     }
 }
 
+/// Whether a brick of this node has that host.
+fn is_in_use(view: &View, host: &str) -> bool {
+    let mut own = view.volumes.values().flat_map(|it| it.local_bricks(view.me));
+    own.any(|(_, brick)| brick.host == host)
+}
+
+/// The host in the id by which the process asks for this brick's volfile, unless it is the present one. The command line has only the id of
+/// a shared process's first brick; the others were attached while the node had the name at which the process calls its daemon.
+fn former_host<'p>(process: &'p Process, volume: &Volume, brick: &Brick) -> Option<&'p str> {
+    let of_first = || {
+        let id = process.option("--volfile-id")?.rsplit('/').next()?;
+        let rest = id.strip_prefix(volume.name.as_str())?.strip_prefix('.')?;
+        rest.strip_suffix(&strip_dash_path(&brick.path))?.strip_suffix('.')
+    };
+    of_first().or_else(|| process.option("-s")).filter(|host| *host != brick.host)
+}
+
 /// Whether a pid file of the volume may be the brick's by another name of the node.
 fn is_former(volume: &Volume, brick: &Brick, file: &str) -> bool {
     let has_path = file.ends_with(&format!("-{}.pid", strip_dash_path(&brick.path)));
@@ -131,6 +187,19 @@ fn is_former(volume: &Volume, brick: &Brick, file: &str) -> bool {
 mod tests {
     use super::*;
     use crate::supervise::sample::volume;
+
+    #[test]
+    fn a_process_tells_by_which_name_it_asks_for_a_volfile() {
+        let volume = volume("v", &["/d/b"]);
+        let check = |line: &str, want: Option<&str>| {
+            let process = Process { pid: 7, args: line.split(' ').map(String::from).collect() };
+            assert_eq!(former_host(&process, &volume, &volume.bricks[0]), want, "{line}");
+        };
+        check("-s h --volfile-id v.h.d-b", None);
+        check("-s old.example --volfile-id v.old.example.d-b", Some("old.example"));
+        check("-s old --volfile-id w.old.d-c --brick-mux", Some("old"));
+        check("-s h --volfile-id w.h.d-c --brick-mux", None);
+    }
 
     #[test]
     fn only_a_file_that_no_brick_has_may_be_a_former_one() {

@@ -112,3 +112,29 @@ fn a_brick_that_still_needs_the_former_name_is_named() {
         field.client.sh("touch /mnt/m/new").exit != 0
     });
 }
+
+#[test]
+fn bricks_of_a_renamed_node_take_options_from_stocks_daemon() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let processes = bricks(&field);
+    for names in ["node1 other1", "node2 other2", "other2 node2", "node2 other2"] {
+        must(field.node(1), &format!("glusterd node rename {names} --yes"));
+    }
+    field.must(1, "volume set v user.mark 1");
+    field.agree(&NODES).unwrap();
+    NODES.into_iter().for_each(|node| field.node(node).end("TERM"));
+    for node in NODES {
+        must(field.node(node), "/usr/sbin/glusterd --pid-file=/run/glusterd.pid");
+    }
+    field.until("all bricks are online", SETTLE, |field| online(field, 3) == 3);
+    let write = "for n in $(seq 30); do touch /mnt/m/$RANDOM$n; done";
+    assert_eq!(field.client.sh(write).err, "");
+    field.must(3, "volume set v features.read-only on");
+    field.until("all bricks have the option", SETTLE, |field| {
+        field.client.sh(write).err.matches("Read-only").count() == 30
+    });
+    assert_eq!(bricks(&field), processes);
+}
