@@ -107,7 +107,15 @@ impl Client {
     ) -> Result<(Client, mpsc::Receiver<Callback>), CallError> {
         let connected = async {
             match endpoint {
-                Endpoint::Unix(path) => Ok(Client::over(UnixStream::connect(path).await?)),
+                Endpoint::Unix(path) => {
+                    // Members of the group `gluster` can bind a name that is free, and would answer in a brick's place.
+                    let stream = UnixStream::connect(path).await?;
+                    match [0, nix::unistd::geteuid().as_raw()].contains(&stream.peer_cred()?.uid())
+                    {
+                        true => Ok(Client::over(stream)),
+                        false => Err(std::io::Error::other("another user listens there")),
+                    }
+                }
                 Endpoint::Tcp(address) => {
                     let stream = TcpStream::connect(address).await?;
                     stream.set_nodelay(true)?;
