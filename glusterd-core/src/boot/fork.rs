@@ -1,8 +1,10 @@
-//! The one call that splits the process in two, and what the starter left open.
+//! The one call that splits the process in two, and what it inherits from its starter.
 
 #![allow(unsafe_code)]
 
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
+use nix::sys::signal::SigSet;
+use nix::sys::stat::{Mode, umask};
 use nix::unistd::{ForkResult, fork};
 use std::os::fd::BorrowedFd;
 
@@ -29,4 +31,12 @@ pub fn keep_from_children() {
         let fd = unsafe { BorrowedFd::borrow_raw(fd) };
         let _closed_meanwhile = fcntl(fd, FcntlArg::F_SETFD(FdFlag::FD_CLOEXEC));
     }
+}
+
+/// Undoes what a starter must not pass on: a umask that lets others write the daemon's files, and blocked signals.
+/// To be called before the process has a second thread, or makes a file.
+pub fn reset_inherited() {
+    let others_write = Mode::S_IWGRP | Mode::S_IWOTH;
+    umask(umask(others_write) | others_write);
+    let _fails_only_for_a_wrong_argument = SigSet::empty().thread_set_mask();
 }

@@ -79,6 +79,7 @@ fn tell(work: impl Future<Output = anyhow::Result<CommandOutput>>) -> u8 {
 }
 
 fn prepare(words: &[OsString]) -> Result<Prepared, UsageError> {
+    fork::reset_inherited();
     let failure =
         |exit: u8| move |text: String| UsageError { text: format!("glusterd: {text}"), exit };
     let args = match args::parse(words, release_here())? {

@@ -117,6 +117,7 @@ pub async fn run(settings: Settings, lifecycle: Lifecycle, open: Open) -> anyhow
     if settings.regenerate_and_exit {
         return regenerate::regenerate(&settings, &lifecycle, &*host).await;
     }
+    crate::host::restore_pid_files(&*host).await;
     let had_node = boot::has_node(&settings.workdir);
     let identity = membership::load_or_create(&*host).await?;
     let tls = security::tls(&settings)?;

@@ -22,6 +22,7 @@ mod fs;
 mod fs_detail;
 mod heal_index;
 mod hooks;
+mod lost_pid_files;
 mod mount_broker;
 mod mount_rules;
 mod mount_table;
@@ -63,6 +64,7 @@ pub use heal_index::FragmentVersions;
 pub use hooks::{
     EVENTS as HOOK_EVENTS, GSYNC_CREATE, HookQueue, HookRun, NODE_ARGUMENT, Phase, has_scripts,
 };
+pub use lost_pid_files::restore_pid_files;
 pub use mount_broker::MountBroker;
 pub use mount_table::PlaceOnDevice;
 pub use own_task::in_own_task;

@@ -255,3 +255,43 @@ fn the_log_follows_the_pools_time_option() {
         });
     }
 }
+
+#[test]
+fn a_starter_opens_no_file_to_users_and_blocks_no_signal() {
+    let node = Sandbox::new(Kind::Ours);
+    let start = "umask 000; env --block-signal=TERM glusterd --pid-file=/run/glusterd.pid";
+    assert_eq!(node.sh(start).exit, 0);
+    node.must("volume create v node1:/srv/b/v force");
+    node.must("volume start v");
+    let open = "find /var/lib/glusterd /run/gluster/vols /run/glusterd.pid ! -type l -perm -o+w";
+    assert_eq!(node.sh(open).out, "");
+    node.end("TERM");
+}
+
+/// Stock's daemon starts a second process, and the first one serves on after the volume's stop.
+#[test]
+fn a_brick_without_its_pid_file_gets_no_second_process() {
+    let node = Sandbox::started(Kind::Ours);
+    node.must("volume create v node1:/srv/b/v force");
+    node.must("volume start v");
+    let bricks = || node.sh("pgrep -x glusterfsd").out;
+    let first = bricks();
+    for lost in ["/run/gluster/vols/v", "/run/gluster/*"] {
+        node.end("KILL");
+        assert_eq!(node.sh(&format!("rm -rf {lost}")).exit, 0);
+        node.start();
+        node.must("volume start v force");
+        assert_eq!(bricks(), first, "{lost}");
+    }
+    // The name of its socket is free now.
+    let pose = "s=$(pgrep -a glusterfsd | sed 's/.* -S //; s/ .*//'); chmod 1777 ${s%/*}
+        timeout 30 setpriv --reuid=65534 /usr/bin/python3 -c \"import socket; s = socket.socket(1); s.bind('$s'); s.listen()
+while not s.accept()[0].recv(1): pass
+open('$s.asked', 'w')\" > /dev/null 2>&1 &
+        until [ -S $s ]; do sleep 0.05; done; gluster volume status v clients; [ ! -e $s.asked ]";
+    assert_eq!(node.sh(pose).exit, 0, "a user is asked in the brick's place");
+    let written = node.sh("mount -t glusterfs node1:/v /mnt/m && echo x > /mnt/m/f");
+    assert_eq!(written.exit, 0, "{written:?}");
+    node.must("volume stop v");
+    assert_eq!(bricks(), "");
+}

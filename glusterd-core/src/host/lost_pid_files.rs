@@ -1,0 +1,76 @@
+//! Bricks whose pid files are gone, as after `rm -r /run/gluster`. Each would get a second process, and the two share no locks.
+
+use super::Host;
+use super::files::blocking;
+use super::process::{Process, look, look_by_pid_file};
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Reading a process's arguments can wait for the disk on which it hangs.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Writes them again. To be called before anybody looks for bricks. Shared processes are left out: they do not tell which bricks they have.
+pub async fn restore_pid_files(host: &dyn Host) {
+    let run = host.dirs().run.clone();
+    let Ok(found) = timeout(SEARCH_TIMEOUT, blocking(move || lost(&run))).await else {
+        return tracing::warn!(
+            "a process does not show its arguments, so bricks without pid files are not looked for"
+        );
+    };
+    for (pid_file, pid) in found {
+        tracing::warn!(
+            pid_file,
+            pid,
+            "a brick runs without its pid file, which is written again. If its socket is gone too, it answers no command until its restart"
+        );
+        let written = async {
+            host.make_dirs(folder_of(&pid_file)).await?;
+            host.write(&pid_file, format!("{pid}\n").as_bytes()).await
+        };
+        if let Err(error) = written.await {
+            tracing::error!(pid_file, pid, %error, "a brick may get a second process");
+        }
+    }
+}
+
+fn folder_of(file: &str) -> &str {
+    file.rsplit_once('/').map_or(file, |(folder, _)| folder)
+}
+
+/// The paths of the files, with the numbers that belong in them.
+fn lost(run: &str) -> Vec<(String, i32)> {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
+    let is_brick =
+        |pid: &i32| fs::read(format!("/proc/{pid}/comm")).is_ok_and(|it| it == b"glusterfsd\n");
+    let lost_file = |process: Process| {
+        let file = process.option("-p").filter(|it| Path::new(it).starts_with(run))?;
+        let is_lost = process.has("--brick-port")
+            && !process.has("--brick-mux")
+            && file.ends_with(".pid")
+            && !file.contains("/../")
+            && sees_same_folder(process.pid, folder_of(run))
+            && fs::symlink_metadata(file).is_err()
+            && !is_named_in(folder_of(file), process.pid);
+        is_lost.then(|| (file.to_owned(), process.pid))
+    };
+    pids.filter(is_brick).filter_map(|pid| look(pid).ok()?).filter_map(lost_file).collect()
+}
+
+/// A pid file has another name once its node has one.
+fn is_named_in(folder: &str, pid: i32) -> bool {
+    let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut files = files.filter(|it| it.extension().is_some_and(|ending| ending == "pid"));
+    files.any(|it| it.to_str().and_then(look_by_pid_file).is_some_and(|it| it.pid == pid))
+}
+
+/// A brick in a container has the same paths, and another daemon.
+fn sees_same_folder(pid: i32, folder: &str) -> bool {
+    let Ok(folder) = fs::canonicalize(folder) else { return false };
+    let id = |path: &Path| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
+    let there = format!("/proc/{pid}/root{}", folder.display());
+    id(Path::new(&there)).is_some_and(|there| Some(there) == id(&folder))
+}
