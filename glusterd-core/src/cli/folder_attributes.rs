@@ -6,7 +6,7 @@
 
 use super::common::unanswered;
 use super::leaving_sets::{BY_FORCE, BrickListing, healed_copy, reachable};
-use crate::host::{BrickEntry, QUOTA_LIMIT};
+use crate::host::{BrickEntry, QUOTA_LIMIT, SIMPLE_QUOTA_LIMIT};
 use crate::model::{Brick, Refusal, Volume};
 use crate::ops::{FindLackingAttribute, PlanContext};
 use std::collections::HashSet;
@@ -89,6 +89,13 @@ fn refusal(volume: &Volume, source: &Brick, attribute: &str) -> Refusal {
         return Refusal::staged(format!(
             "The bricks which stay lack a limit of quota: {attribute}. Set it again as 'gluster volume quota {name} list' or \
              'list-objects' shows it, and repeat the command; 'force' in the place of 'commit' gives it up."
+        ));
+    }
+    if attribute.starts_with(SIMPLE_QUOTA_LIMIT) {
+        return Refusal::staged(format!(
+            "The bricks which stay lack a limit of simple quota: {attribute}. Read it with getfattr in {path} on {host}; a brick of a \
+             dispersed volume has its share. Set trusted.glusterfs.namespace and then the limit again, through a mount at \
+             /root/mnt/{name} with --client-pid=-14, and repeat the command; 'force' in the place of 'commit' gives it up."
         ));
     }
     Refusal::staged(format!(

@@ -29,7 +29,9 @@ const PATH_BYTES_MAX: usize = 4096;
 const NAMES_BYTES_MAX: usize = 64 << 10;
 /// How the names of the attributes begin that hold a folder's limits of quota. They end with the number of times that quota was enabled.
 pub const QUOTA_LIMIT: &str = "trusted.glusterfs.quota.limit-";
-const LISTED_ATTRIBUTES: [&str; 3] = ["user.", "security.NTACL", QUOTA_LIMIT];
+/// A folder's limit of the simple quota of GlusterFS 11, which clients neither heal nor give to new sets.
+pub const SIMPLE_QUOTA_LIMIT: &str = "trusted.gfs.squota.limit";
+const LISTED_ATTRIBUTES: [&str; 4] = ["user.", "security.NTACL", QUOTA_LIMIT, SIMPLE_QUOTA_LIMIT];
 const LINK_FILE_MODE: u32 = 0o1000;
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 /// In a name that an administrator reads, which could pass for a part of the message around it and advise a command.

@@ -3,7 +3,7 @@
 //! Changes are made through one descriptor that has the volume's mark, so a link in the folder's place gives nobody another folder.
 
 use super::brick_dir::VOLUME_ID;
-use super::brick_entries::QUOTA_LIMIT;
+use super::brick_entries::{QUOTA_LIMIT, SIMPLE_QUOTA_LIMIT};
 use super::heal_index::{blamed_by_file, missed_changes};
 use rustix::fs::{self, Gid, Mode, OFlags, Uid, XattrFlags};
 use rustix::io::Errno;
@@ -14,7 +14,9 @@ use std::os::fd::OwnedFd;
 use uuid::Uuid;
 
 /// How the names of the extended attributes begin that decide on rights and space.
-const BINDING: [&str; 2] = ["system.posix_acl_", QUOTA_LIMIT];
+const BINDING: [&str; 4] = ["system.posix_acl_", QUOTA_LIMIT, SIMPLE_QUOTA_LIMIT, NAMESPACE];
+/// A brick heeds a limit of simple quota only on a folder that has this attribute too.
+const NAMESPACE: &str = "trusted.glusterfs.namespace";
 /// Of the times that quota was enabled, with which the names of its limits end.
 const QUOTA_VERSIONS_MAX: u32 = 1000;
 const OF_USERS: &str = "user.";
@@ -97,7 +99,8 @@ fn is_binding(name: &str) -> bool {
 fn binding_names() -> impl Iterator<Item = String> {
     let limits = |version| ["set", "objects"].map(|kind| format!("{QUOTA_LIMIT}{kind}.{version}"));
     let lists = ["access", "default"].map(|kind| format!("system.posix_acl_{kind}"));
-    lists.into_iter().chain((0..=QUOTA_VERSIONS_MAX).flat_map(limits))
+    let simple = [SIMPLE_QUOTA_LIMIT, NAMESPACE].map(String::from);
+    lists.into_iter().chain(simple).chain((0..=QUOTA_VERSIONS_MAX).flat_map(limits))
 }
 
 /// Users' attributes are left out if they do not fit, or their names are not UTF-8.

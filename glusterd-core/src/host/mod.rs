@@ -45,7 +45,7 @@ mod usage;
 
 pub use address::Contact;
 pub use brick_dir::{BrickReady, MarkBrick, PrepareBrick, StartBrick, VOLUME_ID, VolumeIdCheck};
-pub use brick_entries::{BrickEntry, EntryPage, QUOTA_LIMIT, shown_name};
+pub use brick_entries::{BrickEntry, EntryPage, QUOTA_LIMIT, SIMPLE_QUOTA_LIMIT, shown_name};
 pub use brick_files::BrickFiles;
 pub use brick_place::BrickPlace;
 pub use brick_root::{BrickRoot, RootAttributes};

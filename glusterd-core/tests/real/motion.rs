@@ -905,6 +905,44 @@ fn folders_keep_their_attributes_when_the_first_set_leaves() {
     assert_eq!(field.node(3).sh(read).out, "12");
 }
 
+/// GlusterFS 10 has no simple quota: there the test only sees where the attributes go.
+#[test]
+fn limits_of_simple_quota_stay_when_the_first_set_leaves() {
+    const LIMIT: &str = "trusted.gfs.squota.limit";
+    let (field, is_enforced) =
+        (with_mounted("volume create v node2:/srv/b/v force"), super::sandbox::is_release_11());
+    if is_enforced {
+        field.must(1, "volume set v feature.simple-quota-pass-through false");
+    }
+    must(&field.client, "mkdir /mnt/m/d");
+    let limit = |folder: &str, bytes: u64| {
+        let set = format!(
+            "glusterfs --client-pid=-14 -s node2 --volfile-id v /mnt/m && setfattr -n trusted.glusterfs.namespace -v true /mnt/m/{folder} && \
+             setfattr -n {LIMIT} -v {bytes} /mnt/m/{folder} && umount /mnt/m"
+        );
+        must(field.node(2), &set)
+    };
+    let read = |folder: &str| {
+        field.node(3).sh(&format!("getfattr --only-values -n {LIMIT} /srv/b/v/{folder}")).out
+    };
+    limit(".", 900_000_000);
+    limit("d", 1_000_000);
+    field.must(1, "volume add-brick v node3:/srv/b/v force");
+    assert_eq!(read("."), "900000000");
+    field.must(1, "volume remove-brick v node2:/srv/b/v start");
+    field.until("the files have moved", MOVED, |field| {
+        field.gluster(1, "volume remove-brick v node2:/srv/b/v status").out.contains("completed")
+    });
+    let commit = "volume remove-brick v node2:/srv/b/v commit";
+    refused(&field, commit, "lack a limit of simple quota");
+    limit("d", 1_000_000);
+    field.must(1, commit);
+    assert_eq!(read("d"), "1000000");
+    let write =
+        "for n in $(seq 20); do dd if=/dev/zero of=/mnt/m/d/f$n bs=128k count=4 conv=fsync; done";
+    assert_eq!(field.client.sh(write).err.contains("quota exceeded"), is_enforced);
+}
+
 /// With another owner or mode on the second set's root, clients set all roots to mode 000.
 #[test]
 fn no_set_is_added_while_no_brick_can_be_read() {
