@@ -17,6 +17,7 @@ use super::missing_mounts::{
 };
 use super::motion::{blame_new, by_node, expect_new, mark_new, refuse_former_task};
 use super::root_attributes::copy_root_attributes;
+use super::shards::refuse_added_shards;
 use super::stale_attributes::may_have_files;
 use crate::model::{Brick, BrickSpec, Kind, Layout, Refusal, Status, Volume};
 use crate::ops::{
@@ -318,6 +319,7 @@ impl Operation for AddBrick {
         } else {
             refuse_partly_empty_addition(&layout, &placed)?;
             refuse_lost_heal_marks(&after, &placed)?;
+            refuse_added_shards(cx, volume, &placed).await?;
             refuse_conflicts_of_added(cx, volume, &placed).await?;
         }
         if after.layout.kind != volume.layout.kind {

@@ -1,7 +1,9 @@
-//! Whether sharding may be switched off. Without it clients see the first shard of each file alone, and what they append there is lost
+//! Whether a volume may be without sharding. Without it clients see the first shard of each file alone, and what they append there is lost
 //! when it is switched on again. Stock's daemon does not ask.
 
+use super::bricks::PlacedBrick;
 use super::last_copy::set_of;
+use crate::host::FormerContents;
 use crate::model::{Brick, Refusal, SHARDING, Volume};
 use crate::ops::{FindShard, PlanContext, Responses};
 use crate::options::OptionChange;
@@ -13,6 +15,35 @@ pub async fn check_shards(cx: &PlanContext<'_>, change: &OptionChange) -> Result
         if before.options.is_on(SHARDING) && !after.options.is_on(SHARDING) {
             refuse_with_shards(cx, before).await?;
         }
+    }
+    Ok(())
+}
+
+/// For new sets, which may have been bricks of another volume.
+///
+/// # Errors
+/// The volume has no sharding, and one of them has shards or cannot be asked for them.
+pub async fn refuse_added_shards(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    placed: &[PlacedBrick],
+) -> Result<(), Refusal> {
+    if volume.options.is_on(SHARDING) {
+        return Ok(());
+    }
+    let former = placed.iter().filter(|it| it.checked.contents != FormerContents::Nothing);
+    let ask = |brick: &PlacedBrick| (brick.node, FindShard { path: brick.spec.path.clone() });
+    let answers = cx.ask_each(former.clone().map(ask).collect()).await;
+    for (PlacedBrick { spec, .. }, (_, answer)) in former.zip(answers) {
+        let found = match answer {
+            Ok(None) => continue,
+            Ok(Some(_)) => "has shards".to_owned(),
+            Err(error) => format!("cannot be asked for shards ({})", error.text()),
+        };
+        return Err(Refusal::staged(format!(
+            "{spec} {found}. Without {SHARDING} clients would read large files cut short, and lose what they append. Create a volume \
+             with sharding on the former bricks, and copy the files from there."
+        )));
     }
     Ok(())
 }

@@ -124,6 +124,19 @@ fn a_copy_that_is_behind_comes_back_under_its_former_id_alone() {
 }
 
 #[test]
+fn no_set_with_shards_is_added_to_a_volume_without_sharding() {
+    let field = with_mounted("volume create v node2:/srv/b/v force");
+    field.must(1, "volume set v features.shard on features.shard-block-size 4MB");
+    let remount = "umount /mnt/m && mount -t glusterfs node1:/v /mnt/m";
+    must(&field.client, &format!("{remount} && head -c 10M /dev/zero > /mnt/m/large"));
+    delete(&field);
+    field.must(1, "volume create v node1:/srv/b/v force");
+    field.must(1, "volume start v");
+    refused(&field, "volume add-brick v node2:/srv/b/v force", "node2:/srv/b/v has shards");
+    field.must(1, "volume add-brick v node3:/srv/b/v force");
+}
+
+#[test]
 fn bricks_with_shards_start_with_sharding_alone() {
     let create = "volume create v replica 3 node{1,2,3}:/srv/b/v force";
     let field = with_mounted(create);
