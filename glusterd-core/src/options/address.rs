@@ -8,6 +8,7 @@
 //! xlator_option_validate_addr_list, libglusterfs/src/options.c (v10.3).
 
 use super::{number, pattern};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
 /// Longest host name, bytes; POSIX's `_POSIX_HOST_NAME_MAX`.
@@ -21,11 +22,22 @@ pub fn is_address_list(text: &str) -> bool {
 }
 
 /// Whether bricks let a client in by its address alone. `allow`, `reject`: the volume's `auth.allow` and
-/// `auth.reject`. In doubt, as with host names and directories, they do not.
-pub fn admits(allow: Option<&str>, reject: Option<&str>, client: IpAddr) -> bool {
-    let is_allowed = |list| words(list, ',').any(|entry| covers(entry, client) == Some(true));
-    let is_left = |list| words(list, ',').all(|entry| covers(entry, client) == Some(false));
+/// `auth.reject`. `names`: whether host names lead to the client. In doubt, as with other names and directories, they do not.
+pub fn admits(
+    allow: Option<&str>,
+    reject: Option<&str>,
+    client: IpAddr,
+    names: &BTreeMap<&str, bool>,
+) -> bool {
+    let covers = |entry| covers(entry, client).or_else(|| names.get(entry).copied());
+    let is_allowed = |list| words(list, ',').any(|entry| covers(entry) == Some(true));
+    let is_left = |list| words(list, ',').all(|entry| covers(entry) == Some(false));
     allow.is_none_or(is_allowed) && reject.is_none_or(is_left)
+}
+
+/// The host names in a list without directories.
+pub fn host_names(list: &str) -> impl Iterator<Item = &str> {
+    words(list, ',').filter(|it| is_host_name(it) && !is_ipv4(it))
 }
 
 /// Whether `auth.allow` has an entry `/DIRECTORY(ADDRESS|…)` with this client's address.
@@ -158,12 +170,17 @@ mod tests {
     fn who_is_let_in_by_address() {
         let check = |allow: Option<&str>, reject: Option<&str>, want: bool| {
             let client = "10.1.2.3".parse().unwrap();
-            assert_eq!(admits(allow, reject, client), want, "{allow:?} {reject:?}");
+            assert_eq!(
+                admits(allow, reject, client, &[("own", true), ("other", false)].into()),
+                want,
+                "{allow:?} {reject:?}"
+            );
         };
         check(None, None, true);
-        for allow in ["*", "10.1.*", "1.1.1.1,10.1.2.3", "10.1.2.0/24", "10.1.2.3/32"] {
+        for allow in ["*", "10.1.*", "1.1.1.1,10.1.2.3", "10.1.2.0/24", "10.1.2.3/32", "node1,own"]
+        {
             check(Some(allow), None, true);
-            check(Some(allow), Some("10.1.3.*,10.1.3.0/24"), true);
+            check(Some(allow), Some("10.1.3.*,10.1.3.0/24,other"), true);
             check(Some(allow), Some(allow), false);
             // It may be this client's name.
             check(Some(allow), Some("node1"), false);
@@ -171,6 +188,6 @@ mod tests {
         for allow in ["10.1.3.*", "10.1.3.0/24", "node1", "/dir(10.1.2.3)", "fe80::1"] {
             check(Some(allow), None, false);
         }
-        assert!(admits(Some("*"), Some("10.0.0.0/8"), "fe80::1".parse().unwrap()));
+        assert!(admits(Some("*"), Some("10.0.0.0/8"), "fe80::1".parse().unwrap(), &[].into()));
     }
 }

@@ -35,7 +35,7 @@ mod unmapped;
 mod user_translator;
 mod value;
 
-pub use address::{admits, admits_to_directory, directory_host_names};
+pub use address::{admits, admits_to_directory, directory_host_names, host_names};
 pub use apply::{OptionChange, apply_set, switch_ganesha};
 pub use conversions::check_conversion;
 pub use creation::{refresh_op_versions, set_client_threads, set_creation_defaults};

@@ -7,13 +7,12 @@
 
 use super::registry::Connection;
 use super::specs::MirrorSpecs;
-use super::volfile_rules::{is_open_to, is_open_to_all};
+use super::volfile_rules::{client_lists, is_open_to, is_open_to_all};
 use crate::membership::AddressOwner;
-use crate::model::Volume;
-use crate::options::{admits_to_directory, directory_host_names};
+use crate::model::{Volume, daemon_port};
+use crate::options::{admits, admits_to_directory, directory_host_names, host_names};
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
-use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,25 +82,61 @@ impl MirrorSpecs {
         }
     }
 
-    /// Whether all bricks let clients of this machine in without the volume's login.
-    pub(super) async fn is_admitted(&self, volume: &Volume) -> bool {
+    /// For the client `from` of a user of this machine. A connection that has got the login keeps it, also while names are not resolved.
+    pub(super) async fn user_needs_login(&self, volume: &Volume, from: &Connection) -> bool {
         if is_open_to_all(volume) {
-            return true;
+            return false;
         }
+        let needs = from.knows(&volume.credentials) || !self.is_admitted(volume).await;
+        if needs {
+            from.note_known(&volume.credentials);
+        }
+        needs
+    }
+
+    /// Whether all bricks let clients of this machine in without the volume's login. Bricks whose address is not known count for
+    /// nothing, or a user would only have to wait for a lookup to fail. Without any, one address of this machine has to be let in.
+    async fn is_admitted(&self, volume: &Volume) -> bool {
         let hosts: BTreeSet<&str> = volume.bricks.iter().map(|brick| &*brick.host).collect();
-        let found = async {
-            for host in hosts {
-                for brick in self.host.addresses(host).await? {
-                    // Where no way leads no client goes.
-                    let Ok(own) = self.host.address_towards(brick).await else { continue };
-                    if !is_open_to(volume, own) {
-                        return Ok(false);
-                    }
-                }
-            }
-            io::Result::Ok(true)
-        };
-        matches!(timeout(WAYS_TIMEOUT, found).await, Ok(Ok(true)))
+        let found = join_all(hosts.into_iter().map(|host| self.last_addresses(host))).await;
+        let mut sources = BTreeSet::new();
+        for brick in found.concat() {
+            // Where no way leads no client goes.
+            sources.extend(self.host.address_towards(brick).await);
+        }
+        let is_unknown = sources.is_empty();
+        if is_unknown {
+            sources.extend(self.host.own_addresses().unwrap_or_default());
+            sources.retain(|it| !it.is_loopback());
+        }
+        let admitted = join_all(sources.into_iter().map(|own| self.lets_in(volume, own))).await;
+        if is_unknown { admitted.contains(&true) } else { !admitted.contains(&false) }
+    }
+
+    /// While the name is not resolved, the remembered address at which its daemon answers.
+    async fn last_addresses(&self, host: &str) -> Vec<IpAddr> {
+        match timeout(WAYS_TIMEOUT, self.host.addresses(host)).await {
+            Ok(Ok(found)) => found,
+            _ => Vec::from_iter(self.host.contact(host, daemon_port()).await.address()),
+        }
+    }
+
+    /// Whether the bricks let an address of this machine in. Other nodes may resolve a name otherwise, and a client must not lose their
+    /// bricks: so only a name that the pool has for this node can allow it, and such a name always rejects it.
+    async fn lets_in(&self, volume: &Volume, own: IpAddr) -> bool {
+        let (view, own, [allow, reject]) =
+            ((self.view)(), own.to_canonical(), client_lists(volume));
+        let own_names = view.peers.get(&view.me).map_or(&[][..], |it| &it.hostnames);
+        let is_own = |name: &&str| own_names.iter().any(|it| it == name);
+        let rejected = Vec::from_iter(reject.into_iter().flat_map(host_names));
+        if rejected.iter().any(is_own) {
+            return false;
+        }
+        let allowed = allow.into_iter().flat_map(host_names).filter(is_own);
+        let names = Vec::from_iter(allowed.chain(rejected));
+        let lookups = Vec::from_iter(names.iter().map(|name| self.last_addresses(name)));
+        let leads = join_all(lookups).await.into_iter().map(|found| found.contains(&own));
+        admits(allow, reject, own, &names.into_iter().zip(leads).collect())
     }
 
     /// Whether `auth.allow` lets the client into a directory.

@@ -177,7 +177,7 @@ impl MirrorSpecs {
         let VolfileTarget::Volume { volume, spec, .. } = &target else { return Some(target) };
         let needs_login = match reader {
             VolfileReader::Root => false,
-            VolfileReader::User => !self.is_admitted(volume).await,
+            VolfileReader::User => self.user_needs_login(volume, from).await,
             VolfileReader::Remote(_) if !matches!(spec, volgen::Spec::Client { .. }) => false,
             VolfileReader::Remote(ip) => self.member_needs_login(volume, from, ip).await,
         };

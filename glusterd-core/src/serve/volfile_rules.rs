@@ -45,15 +45,20 @@ pub(super) fn other_servers<'a>(view: &'a View, bricks: &'a [Brick]) -> Vec<&'a 
     view.others().filter(|peer| view.alive.contains(&peer.id)).filter_map(name).collect()
 }
 
-pub(super) fn is_open_to_all(volume: &Volume) -> bool {
-    let options = &volume.options;
-    !options.contains("auth.reject") && options.value("auth.allow").is_none_or(|allow| allow == "*")
+/// `auth.allow` and `auth.reject`, unless they have their defaults.
+pub(super) fn client_lists(volume: &Volume) -> [Option<&str>; 2] {
+    [("auth.allow", "*"), ("auth.reject", "NONE")]
+        .map(|(key, default)| volume.options.value(key).filter(|it| *it != default))
 }
 
-/// Whether the bricks let a client in by its address alone.
+pub(super) fn is_open_to_all(volume: &Volume) -> bool {
+    client_lists(volume) == [None, None]
+}
+
+/// Whether the bricks let a client in by its address alone, wherever host names lead.
 pub(super) fn is_open_to(volume: &Volume, client: IpAddr) -> bool {
-    let [allow, reject] = ["auth.allow", "auth.reject"].map(|option| volume.options.value(option));
-    is_open_to_all(volume) || admits(allow, reject, client.to_canonical())
+    let [allow, reject] = client_lists(volume);
+    admits(allow, reject, client.to_canonical(), &Default::default())
 }
 
 /// Whether the volfile is for root on this node alone. That of a proxy's clients has the volume's login, and the

@@ -225,6 +225,25 @@ fn a_mount_of_a_node_keeps_its_login_at_another_daemon() {
     must(field.node(2), without_login);
 }
 
+#[test]
+fn users_of_a_node_that_is_allowed_by_its_name_get_no_login() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    let check = |options: &str, gets_login: &str| {
+        field.must(1, &format!("volume set v {options}"));
+        let script = format!("assert ('password' in volfile('127.0.0.1', 'v')) == {gets_login}");
+        as_nobody(field.node(1), &script);
+    };
+    check("auth.allow node1,node2,node3", "False");
+    check("auth.reject NONE", "False");
+    check("auth.reject node2,gone.invalid", "False");
+    check("auth.reject node1", "True");
+    check("auth.reject NONE auth.allow node2", "True");
+    field.edit_hosts(1, "/ node3/d");
+    check("auth.allow '10.*'", "False");
+}
+
 /// The machine with the number `n` calls the nodes' second addresses from one of its own.
 fn add_storage_address(machine: &Sandbox, n: usize) {
     let routes = format!(
