@@ -164,6 +164,7 @@ impl DaemonParts {
             join_roles: Arc::default(),
             snapshot_work: Arc::default(),
             quota_turns: Arc::default(),
+            mount_looks: Arc::default(),
             roots: settings.bricks.clone(),
             trends: Arc::default(),
             bind_address: settings.bind_address.clone(),

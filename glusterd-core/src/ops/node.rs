@@ -21,6 +21,7 @@ use crate::store::{Store, View};
 use crate::supervise::{CallFailed, Running, Supervisor, Turns};
 use coord_api::Revision;
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -39,6 +40,7 @@ pub struct LocalNode {
     pub snapshot_work: Arc<SnapshotWork>,
     /// For quota's mounts and crawls, by the path that they use.
     pub quota_turns: Arc<Turns<String>>,
+    pub mount_looks: Arc<Turns<VolumeName, Option<MountLook>>>,
     pub roots: RootSettings,
     pub trends: Arc<Trends>,
     /// With a bind address only that one is this node, as for several daemons on one machine.
@@ -49,6 +51,14 @@ pub struct LocalNode {
     pub calling_end: CallingEnd,
     /// Calls to other daemons at their port.
     pub member_client: Arc<dyn MemberClient>,
+}
+
+/// What the bricks of a volume have said of their mounts.
+#[derive(Debug)]
+pub struct MountLook {
+    pub(super) begun: Instant,
+    /// Addresses. `None`: no brick has answered.
+    pub(super) machines: Option<BTreeSet<String>>,
 }
 
 /// One read, which waits for an election at worst.

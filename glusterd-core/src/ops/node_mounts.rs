@@ -1,7 +1,7 @@
 //! Which machines have mounts at this node's bricks, and which get their volfiles here.
 
 use super::clients::ConnectedClient;
-use super::node::{LocalNode, no_such_volume};
+use super::node::{LocalNode, MountLook, no_such_volume};
 use super::request::FindMounts;
 use crate::health::{MountsByBrick, mounting_machines, rebalancing_machines};
 use crate::model::{Brick, NodeId, Refusal, Volume};
@@ -25,7 +25,23 @@ const NO_BRICK_RUNS: &str = "No brick of the volume runs";
 
 impl LocalNode {
     /// Whether a brick of the volume has a mount from one of these addresses. `None`: no brick answers.
+    ///
+    /// Those who ask at the same time share one look: a flood of requests for volfiles must not keep the bricks from answering.
     pub async fn has_mount_from(&self, volume: &Volume, addresses: &[IpAddr]) -> Option<bool> {
+        let asked = Instant::now();
+        let mut last = self.mount_looks.take(&volume.name).await;
+        if last.as_ref().is_none_or(|look| look.begun < asked) {
+            let begun = Instant::now();
+            *last = Some(MountLook { begun, machines: self.machines_with_mounts(volume).await });
+        }
+        let machines = last.as_ref().and_then(|look| look.machines.as_ref());
+        if machines.is_none() {
+            tracing::warn!(volume = %volume.name, ?addresses, "no brick says whether it has that mount");
+        }
+        machines.map(|all| addresses.iter().any(|it| all.contains(&it.to_canonical().to_string())))
+    }
+
+    async fn machines_with_mounts(&self, volume: &Volume) -> Option<BTreeSet<String>> {
         let (view, name) = (self.store.view(), volume.name.as_str());
         let holders: BTreeSet<NodeId> = volume.bricks.iter().map(|brick| brick.node).collect();
         let mut holders = Vec::from_iter(holders);
@@ -38,17 +54,8 @@ impl LocalNode {
         };
         let asked =
             holders.into_iter().take(ASKED_MAX).map(|node| timeout(ANSWER_TIMEOUT, ask(node)));
-        let addresses =
-            BTreeSet::from_iter(addresses.iter().map(|it| it.to_canonical().to_string()));
         let answers = join_all(asked).await.into_iter().flatten().flatten();
-        let has_mount = answers
-            .flat_map(MountsByBrick::into_values)
-            .map(|it| !it.is_disjoint(&addresses))
-            .max();
-        if has_mount.is_none() {
-            tracing::warn!(volume = name, ?addresses, "no brick says whether it has that mount");
-        }
-        has_mount
+        answers.flat_map(MountsByBrick::into_values).reduce(|all, more| &all | &more)
     }
 
     pub(super) async fn find_mounts(&self, volume: &str) -> Result<MountsByBrick, Refusal> {
