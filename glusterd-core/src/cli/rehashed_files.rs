@@ -2,9 +2,11 @@
 //! a writer would make a second one of the name. Stock's daemon does not ask.
 
 use super::leaving_sets::{BrickListing, healed_copy, reachable};
-use crate::model::{Refusal, Volume};
-use crate::ops::PlanContext;
-use crate::options::{OptionChange, rehashed_names};
+use super::stale_attributes::may_have_files;
+use crate::host::BrickEntry;
+use crate::model::{Brick, ROOT_GFID, Refusal, Volume};
+use crate::ops::{FindLackingAttribute, PlanContext};
+use crate::options::{OptionChange, rehashed_names, renamed_attribute};
 use futures_util::future::try_join_all;
 use percent_encoding::percent_decode_str;
 use regex_lite::Regex;
@@ -12,12 +14,15 @@ use regex_lite::Regex;
 /// Lists one healed brick of each set, for ten seconds at most.
 ///
 /// # Errors
-/// The change gives a file another hash, or not all files could be looked at.
+/// The change gives a file another hash, or not all files could be looked at; or it renames the attribute of link files beside files.
 pub async fn refuse_rehashed_files(
     cx: &PlanContext<'_>,
     change: &OptionChange,
 ) -> Result<(), Refusal> {
     for (before, after) in change.before_and_after(&cx.view.volumes) {
+        if let Some(name) = renamed_attribute(before, after) {
+            refuse_other_attribute(cx, before, name).await?;
+        }
         let expressions = Vec::from_iter(rehashed_names(before, after).into_iter().map(compile));
         if expressions.is_empty() {
             continue;
@@ -27,6 +32,31 @@ pub async fn refuse_rehashed_files(
         looked.map_err(|found| refusal(before, &found))?;
     }
     Ok(())
+}
+
+/// A name that a brick's root has already is one with which the volume has run, and setting it again is a repair.
+async fn refuse_other_attribute(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    name: &str,
+) -> Result<(), Refusal> {
+    let root = BrickEntry {
+        path: String::new(),
+        folder: Some(ROOT_GFID),
+        attributes: vec![name.to_owned()],
+    };
+    let look = |it: &Brick| {
+        (it.node, FindLackingAttribute { path: it.path.clone(), folders: vec![root.clone()] })
+    };
+    let lacking = cx.ask_each(volume.bricks.iter().map(look).collect()).await;
+    if lacking.iter().any(|(_, it)| matches!(it, Ok(None))) || !may_have_files(cx, volume).await {
+        return Ok(());
+    }
+    Err(Refusal::staged(format!(
+        "{} may have files, and with another cluster.dht-xattr-name clients could read some of them as empty. Copy them to a new \
+         volume that has the option.",
+        volume.name
+    )))
 }
 
 /// The reader of volfiles takes one of two backslashes away. `None`: a form that the C library may know; any name may match it.
@@ -60,7 +90,8 @@ fn refusal(volume: &Volume, found: &str) -> Refusal {
     Refusal::staged(format!(
         "Clients would not find files any more whose names match the former or the new expression, and {found}. Set \
          cluster.lookup-optimize off and cluster.lookup-unhashed on. Then set the expression ('none' for no expression), and run 'gluster \
-         volume rebalance {} start'. When that has completed, cluster.lookup-optimize may be on again.",
-        volume.name
+         volume rebalance {name} start'. Only when that has completed may cluster.lookup-optimize be on again; if all files were \
+         made with the present expression: gluster volume reset {name} cluster.lookup-optimize force",
+        name = volume.name
     ))
 }

@@ -23,8 +23,8 @@ use crate::ops::{
     PlanContext, Responses,
 };
 use crate::options::{
-    EXPORTED, Needs, NodeFacts, OptionChange, PoolOptions, Set, Target, apply_set, help_text,
-    help_xml, stage_set,
+    EXPORTED, Needs, NodeFacts, OptionChange, PoolOptions, Set, Target, apply_set,
+    forget_outdated_rebalance, help_text, help_xml, stage_set,
 };
 use crate::rpc::Dict;
 use crate::store::{Edit, View};
@@ -171,7 +171,12 @@ pub fn commit(cx: &PlanContext<'_>, change: OptionChange) -> Commit {
         true => cx.view.volumes.keys().cloned().collect(),
         false => change.volumes.iter().map(|volume| volume.name.clone()).collect(),
     };
-    let volumes = change.volumes.into_iter().map(|volume| Edit::PutVolume(Box::new(volume)));
+    let volumes = change.volumes.into_iter().map(|mut volume| {
+        if let Some(before) = cx.view.volumes.get(&volume.name) {
+            forget_outdated_rebalance(before, &mut volume);
+        }
+        Edit::PutVolume(Box::new(volume))
+    });
     Commit {
         edits: volumes.chain(change.global.map(Edit::PutGlobal)).collect(),
         converge,

@@ -185,12 +185,16 @@ pub(super) fn first_lacking_attribute(
     for folder in folders {
         let path = decoded(&folder.path)?;
         if entry_at(Path::new(brick), &path)?.is_none_or(|it| it.folder != folder.folder) {
-            continue;
+            match folder.path.is_empty() {
+                true => return Err(io::Error::other("it is no brick's root")),
+                false => continue,
+            }
         }
         let lacks = |name: &&String| {
             let name = Vec::from_iter(percent_decode_str(name));
-            rustix::fs::lgetxattr(Path::new(brick).join(&path), name, &mut [0; 0])
-                == Err(Errno::NODATA)
+            let read = rustix::fs::lgetxattr(Path::new(brick).join(&path), name, &mut [0; 0]);
+            // The last two are for names that no attribute can have.
+            matches!(read, Err(Errno::NODATA | Errno::OPNOTSUPP | Errno::RANGE))
         };
         if let Some(name) = folder.attributes.iter().find(lacks) {
             return Ok(Some(format!("{} of \"/{}\"", shown(name), folder.shown_path())));

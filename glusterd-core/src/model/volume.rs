@@ -203,6 +203,11 @@ impl Volume {
         self.status == Status::Started
     }
 
+    /// Whether it has never been started, and has not got the files of a snapshot either.
+    pub fn is_new(&self) -> bool {
+        self.status == Status::Created && self.restored_from_snap.is_nil()
+    }
+
     /// Whether it is the shared storage or a snapshot of it, which take nobody without their login.
     pub fn is_shared_storage(&self) -> bool {
         self.snapshot.as_ref().map_or(&self.name, |of| &of.parent).as_str() == SHARED_STORAGE

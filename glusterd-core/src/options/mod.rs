@@ -46,8 +46,11 @@ pub use get::{Values, all_of_pool, all_of_volume, one_of_pool, one_of_volume};
 pub use help::{help_text, help_xml};
 pub use map::OptionMap;
 pub use node::{TranslatorNode, check_nodes};
-pub use of_data::{COMPRESSION, is_bound_to_data, rehashed_names, with_stale_attributes};
-pub use of_process::process_options_apart;
+pub use of_data::{
+    COMPRESSION, forget_outdated_rebalance, is_bound_to_data, is_needed_by_files, rehashed_names,
+    renamed_attribute, with_stale_attributes,
+};
+pub use of_process::{is_of_process, process_options_apart};
 pub use opt::{Declared, Opt, Range, Reset, Rule, Scope, Value};
 pub use own::{MASTERS, OWN, PROMISED, is_own_key, master_names, rename_master};
 pub use pattern::fits as fits_pattern;

@@ -1,6 +1,6 @@
 //! Options that cannot be set back by themselves: what the bricks hold, or how mounted clients reach it, depends on them.
 
-use crate::model::{SHARDING, Status, Volume, boolean};
+use crate::model::{DefragStatus, SHARDING, Task, TaskKind, Volume, boolean};
 
 /// The option with which mounts and bricks compress what they send each other.
 pub const COMPRESSION: &str = "network.compression";
@@ -78,36 +78,64 @@ const WITH_ATTRIBUTE: [&str; 2] = [SHARDING, CTIME];
 
 /// Those of the volume's options that were switched off, so that files may have outdated attributes of them.
 pub fn with_stale_attributes(volume: &Volume) -> impl Iterator<Item = &'static str> {
-    let is_stale =
-        |key: &&str| volume.options.flag(key) == Some(false) && volume.status != Status::Created;
+    let is_stale = |key: &&str| volume.options.flag(key) == Some(false) && !volume.is_new();
     WITH_ATTRIBUTE.into_iter().filter(is_stale)
 }
 
 fn may_be_spread(volume: &Volume) -> bool {
-    volume.status != Status::Created && volume.bricks.len() > volume.layout.leaf()
+    !volume.is_new() && volume.bricks.len() > volume.layout.leaf()
 }
 
-/// Extended regular expressions for the names that clients would look for on another set after the change, and nowhere else.
-/// Facts: xlators/cluster/dht/src/dht-shared.c:313, dht-common.c:3012 (v10.3).
-pub fn rehashed_names<'v>(before: &'v Volume, after: &'v Volume) -> Vec<&'v str> {
-    let asks_all_sets = after.options.flag(LOOKUP_OPTIMIZE) == Some(false)
-        && after
+/// The options by which names are hashed, with their defaults.
+const EXPRESSIONS: [(&str, &str); 2] = [(EXTRA_REGEX, "none"), (RSYNC_REGEX, r"^\.(.+)\.[^.]+$")];
+
+fn expressions(volume: &Volume) -> [&str; 2] {
+    EXPRESSIONS
+        .map(|(key, default)| volume.options.value(key).map_or(default, |it| it.trim_matches('"')))
+}
+
+fn asks_all_sets(volume: &Volume) -> bool {
+    volume.options.flag(LOOKUP_OPTIMIZE) == Some(false)
+        && volume
             .options
             .value("cluster.lookup-unhashed")
-            .is_none_or(|it| boolean(it) == Some(true));
-    if !may_be_spread(before) || asks_all_sets {
+            .is_none_or(|it| boolean(it) == Some(true))
+}
+
+fn is_completed_rebalance(task: &Task) -> bool {
+    task.kind == TaskKind::Rebalance && task.status == DefragStatus::Complete && !task.over
+}
+
+/// Extended regular expressions for the names that clients would look for on another set after the change, and nowhere else. While they
+/// have asked all sets, the expressions may have been the defaults, unless a rebalance has completed with the present ones.
+/// Facts: xlators/cluster/dht/src/dht-shared.c:313, dht-common.c:3012 (v10.3).
+pub fn rehashed_names<'v>(before: &'v Volume, after: &'v Volume) -> Vec<&'v str> {
+    if !may_be_spread(before) || asks_all_sets(after) {
         return Vec::new();
     }
-    let values = |(key, default)| {
-        [before, after].map(|it| it.options.value(key).map_or(default, |it| it.trim_matches('"')))
-    };
-    let changed = [(EXTRA_REGEX, "none"), (RSYNC_REGEX, r"^\.(.+)\.[^.]+$")].map(values);
-    changed
-        .into_iter()
-        .filter(|[old, new]| old != new)
-        .flatten()
-        .filter(|it| *it != "none")
-        .collect()
+    let mut former = vec![expressions(before)];
+    if asks_all_sets(before) && !before.task.as_ref().is_some_and(is_completed_rebalance) {
+        former.push(EXPRESSIONS.map(|(_, default)| default));
+    }
+    let pairs = former.into_iter().flat_map(|it| it.into_iter().zip(expressions(after)));
+    let changed = pairs.filter(|(old, new)| old != new).flat_map(<[&str; 2]>::from);
+    changed.filter(|it| *it != "none").collect()
+}
+
+/// A rebalance that has completed with other expressions says nothing of where files are, so it is over.
+pub fn forget_outdated_rebalance(before: &Volume, after: &mut Volume) {
+    if asks_all_sets(after) && expressions(before) != expressions(after) {
+        let outdated = after.task.iter_mut().filter(|task| is_completed_rebalance(task));
+        outdated.for_each(|task| task.over = true);
+    }
+}
+
+/// The new name of DHT's attributes, if clients would no longer know the empty files that point to a file's set, and take them for the files.
+/// Facts: xlators/cluster/dht/src/dht-shared.c:833 (v10.3).
+pub fn renamed_attribute<'v>(before: &'v Volume, after: &'v Volume) -> Option<&'v str> {
+    let [old, new] = [before, after]
+        .map(|it| it.options.value(LAYOUT_ATTRIBUTE).unwrap_or("trusted.glusterfs.dht"));
+    (may_be_spread(before) && old != new).then_some(new)
 }
 
 /// Whether a reset of all options leaves this one, also with `force`. Stock's resets them all without a word.
@@ -138,12 +166,13 @@ pub fn is_needed_by_files(volume: &Volume, key: &str) -> bool {
                 && ["features.cloudsync", "features.s3plugin-"].iter().any(|it| key.starts_with(it))
         }
     };
-    is_needed && volume.status != Status::Created
+    is_needed && !volume.is_new()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::Status;
     use crate::supervise::sample;
 
     /// Started, with two sets.
@@ -170,6 +199,21 @@ mod tests {
             "cluster.extra-hash-regex=a cluster.lookup-optimize=off cluster.lookup-unhashed=auto",
             &["a"],
         );
+    }
+
+    #[test]
+    fn clients_ask_one_set_again_only_after_a_rebalance_with_the_present_expression() {
+        let (status, bricks) = (DefragStatus::Complete, Vec::new());
+        let (id, kind) = (Default::default(), TaskKind::Rebalance);
+        let task = Some(Task { id, kind, command: 1, commit_hash: 1, status, bricks, over: false });
+        let first = Volume { task: task.clone(), ..volume("cluster.lookup-optimize=off") };
+        let mut second = first.clone();
+        second.options.set(EXTRA_REGEX, "a");
+        let last = volume("cluster.extra-hash-regex=a");
+        assert!(rehashed_names(&second, &last).is_empty());
+        forget_outdated_rebalance(&first, &mut second);
+        assert_eq!(rehashed_names(&second, &last), ["a"]);
+        assert!(rehashed_names(&volume("cluster.lookup-optimize=off"), &volume("")).is_empty());
     }
 
     #[test]

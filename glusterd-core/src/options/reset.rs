@@ -147,7 +147,7 @@ fn is_only_family(volume: &Volume, key: &str) -> bool {
 
 /// Without the option clients see the first shard of each file alone. Stock resets it without a word.
 fn may_hide_shards(volume: &Volume, key: &str) -> bool {
-    key == SHARDING && volume.options.is_on(key) && volume.status != Status::Created
+    key == SHARDING && volume.options.is_on(key) && !volume.is_new()
 }
 
 /// What a reset of `key`, or of all, puts back. Two of them come back after any reset, as stock

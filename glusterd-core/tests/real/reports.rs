@@ -557,12 +557,29 @@ fn no_file_is_hidden_by_another_hash_nor_freed_from_retention() {
     are_found();
     assert!(refused.err.contains(r#"there is "/d/f"#), "{refused:?}");
 
+    for name in ["trusted.other", "other"] {
+        let refused = field.gluster(1, &format!("volume set v cluster.dht-xattr-name {name}"));
+        assert!(refused.err.contains("could read some of them as empty"), "{refused:?}");
+    }
+    field.each(&[1, 2, 3], |it| field.node(it).sh("setfattr -n trusted.other -v 1 /srv/b/v"));
+    field.must(1, "volume set v cluster.dht-xattr-name trusted.other");
+    field.must(1, "volume set v cluster.dht-xattr-name trusted.glusterfs.dht");
+
+    let rebalance = || {
+        field.must(1, "volume rebalance v start");
+        field.until("it is through", SETTLE, |field| {
+            field.must(1, "volume rebalance v status").matches("completed").count() == 3
+        });
+    };
+    rebalance();
     field.must(1, "volume set v cluster.lookup-optimize off");
     field.must(1, set);
-    field.must(1, "volume rebalance v start");
-    field.until("it is through", SETTLE, |field| {
-        field.must(1, "volume rebalance v status").matches("completed").count() == 3
-    });
+    for early in ["set v cluster.lookup-optimize on", "reset v cluster.lookup-optimize"] {
+        let refused = field.gluster(1, &format!("volume {early}"));
+        are_found();
+        assert!(refused.err.contains(r#"there is "/d/f"#), "{refused:?}");
+    }
+    rebalance();
     field.must(
         1,
         "volume set v cluster.lookup-optimize on worm-file-level on retention-mode enterprise",

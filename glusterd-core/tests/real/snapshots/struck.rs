@@ -125,6 +125,21 @@ fn with_clone() -> Sandbox {
 }
 
 #[test]
+fn a_clone_keeps_what_its_files_need_before_its_first_start() {
+    let machine = machine();
+    must(&machine, "echo x > /mnt/m/f");
+    machine.must("volume set v features.worm on features.ctime off");
+    machine.must("snapshot create s v no-timestamp");
+    machine.must("snapshot activate s");
+    machine.must("snapshot clone c s");
+    machine.gluster("volume reset c");
+    let no = machine.gluster("volume set c features.ctime on");
+    let info = machine.gluster("volume info c").out;
+    assert!(info.contains("features.worm: on") && info.contains("features.ctime: off"), "{info}");
+    assert!(no.err.contains("was switched off"), "{no:?}");
+}
+
+#[test]
 fn a_disk_that_hangs_below_a_clone_keeps_no_other_brick_down() {
     let machine = with_clone();
     machine.must("volume start c");
