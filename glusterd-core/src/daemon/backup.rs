@@ -12,6 +12,7 @@ use crate::model::{
     Brick, BrickRef, Global, HostRename, Peer, SnapshotName, UnownedBricks, Volume, VolumeName,
     VolumeSnapshot,
 };
+use crate::options::is_bound_to_data;
 use crate::options::rename_master;
 use crate::store::keys::{CONFIG, RecordKind};
 use crate::store::records::{self, Record, decode_volume, encode_volume};
@@ -149,7 +150,7 @@ pub fn count_pool_options_as_newer(records: &mut Records, known: &Global) -> Vec
     let Some(saved) = global(records).filter(|saved| saved.version < known.version) else {
         return Vec::new();
     };
-    let (options, found) = merged_options("all", &known.options, &saved.options);
+    let (options, found) = merged_options("all", &known.options, &saved.options, is_bound_to_data);
     let newer = Global { version: known.version.saturating_add(1), options, ..saved };
     records.values.insert(records.pool.global().name().to_owned(), records::encode(&newer).into());
     found

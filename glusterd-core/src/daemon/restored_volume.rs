@@ -5,7 +5,7 @@
 
 use super::reconcile::taken_volume;
 use crate::model::{OptionList, ReplicationSession, ReplicationState, Volume, VolumeName};
-use crate::options::is_bound_to_data;
+use crate::options::{is_bound_to_data, is_needed_by_files, is_of_process};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -44,7 +44,12 @@ impl RestoredVolumes {
         }
         volume.op_version = volume.op_version.max(saved.op_version);
         volume.client_op_version = volume.client_op_version.max(saved.client_op_version);
-        let (options, found) = merged_options(known.name.as_str(), &known.options, &saved.options);
+        // Clients that were squashed would be root again, and at a shared process those of other volumes too.
+        let stays = |key: &str| {
+            is_bound_to_data(key) || is_of_process(key) || is_needed_by_files(known, key)
+        };
+        let (options, found) =
+            merged_options(known.name.as_str(), &known.options, &saved.options, stays);
         volume.options = options;
         self.options.extend(found);
         // Limits and sessions change without a new version, so the node may have missed what the backup has.
@@ -85,16 +90,17 @@ pub fn started_like(mut volume: Volume, known: &Volume) -> Volume {
     volume
 }
 
-/// The options of `backup` but for those that have to stay as `before`, and all that differ.
+/// The options of `backup` but for those whose key `stays` as `before`, and all that differ.
 pub fn merged_options(
     volume: &str,
     before: &OptionList,
     backup: &OptionList,
+    stays: impl Fn(&str) -> bool,
 ) -> (OptionList, Vec<OptionDifference>) {
     let keys: BTreeSet<&str> = before.iter().chain(backup.iter()).map(|(key, _)| key).collect();
     let (mut options, mut found) = (backup.clone(), Vec::new());
     for key in keys.into_iter().filter(|key| before.value(key) != backup.value(key)) {
-        let stays = is_bound_to_data(key);
+        let stays = stays(key);
         match before.value(key) {
             _ if !stays => {}
             Some(value) => options.set(key, value),
@@ -116,6 +122,17 @@ pub fn merged_options(
 mod tests {
     use super::*;
     use crate::supervise::sample;
+
+    #[test]
+    fn squashing_stays_and_so_does_what_files_need() {
+        let saved = sample::volume("v", &["/b"]);
+        let mut known = saved.clone();
+        let kept = ["server.root-squash", "features.worm", "features.auto-commit-period"];
+        kept.iter().chain(&["performance.io-cache"]).for_each(|key| known.options.set(*key, "1"));
+        let options = RestoredVolumes::default().merge(&saved, &known).options;
+        assert!(kept.iter().all(|key| options.contains(key)), "{options:?}");
+        assert!(!options.contains("performance.io-cache"));
+    }
 
     #[test]
     fn at_the_same_version_the_backup_may_be_the_later_one() {

@@ -14,6 +14,11 @@ const OF_PROCESS: [(&str, &str); 6] = [
     ("server.allow-insecure", "on"),
 ];
 
+/// Whether it is one of those options.
+pub fn is_of_process(key: &str) -> bool {
+    OF_PROCESS.iter().any(|(it, _)| *it == key)
+}
+
 /// The keys of those options of which the two volumes have different values.
 pub fn process_options_apart(one: &Volume, other: &Volume) -> Vec<&'static str> {
     let differs = |(key, default): &(&str, &str)| {

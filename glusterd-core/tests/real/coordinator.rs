@@ -244,6 +244,19 @@ fn a_restore_that_would_not_count_or_would_hide_files_is_refused() {
 }
 
 #[test]
+fn a_restore_makes_no_squashed_client_root_again() {
+    let node = Sandbox::started(Kind::Ours);
+    node.must("volume create v node1:/srv/b/v force");
+    assert_eq!(node.sh("glusterd coordinator dump local: /run/before.json").exit, 0);
+    node.must("volume set v server.root-squash on user.mark later");
+    node.end("TERM");
+    let restored = node.sh("glusterd coordinator restore --replace /run/before.json local:");
+    node.start();
+    let info = node.gluster("volume info v").out;
+    assert!(info.contains("root-squash: on") && !info.contains("later"), "{restored:?} {info}");
+}
+
+#[test]
 fn a_single_node_gets_its_only_volume_back() {
     let node = Sandbox::started(Kind::Ours);
     node.must("volume create v node1:/srv/b/v force");
