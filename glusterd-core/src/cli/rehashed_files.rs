@@ -1,4 +1,5 @@
-//! Whether an expression may change by which the names of files are hashed. Files that it matches would be listed and not be found, and
+//! Whether an option may change by which clients find files, above all an expression by which their names are hashed.
+//! Files that it matches would be listed and not be found, and
 //! a writer would make a second one of the name. Stock's daemon does not ask.
 
 use super::leaving_sets::{BrickListing, healed_copy, reachable};

@@ -12,8 +12,7 @@ use crate::model::{
     Brick, BrickRef, Global, HostRename, Peer, SnapshotName, UnownedBricks, Volume, VolumeName,
     VolumeSnapshot,
 };
-use crate::options::is_bound_to_data;
-use crate::options::rename_master;
+use crate::options::{is_bound_to_data, rename_master};
 use crate::store::keys::{CONFIG, RecordKind};
 use crate::store::records::{self, Record, decode_volume, encode_volume};
 use crate::store::transfer::Records;

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 /// Reading a process's arguments can wait for the disk on which it hangs.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Writes them again. To be called before anybody looks for bricks. Shared processes are left out: they do not tell which bricks they have.
+/// Writes these files again. To be called before anybody looks for bricks. Shared processes are left out: they do not tell which bricks they have.
 pub async fn restore_pid_files(host: &dyn Host) {
     let run = host.dirs().run.clone();
     let Ok(found) = timeout(SEARCH_TIMEOUT, blocking(move || lost(&run))).await else {

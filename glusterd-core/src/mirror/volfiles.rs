@@ -51,7 +51,6 @@ impl Mirror {
         let keep: Names = files.iter().map(|(name, _)| name.clone()).collect();
         let is_left = |name: &str| {
             name.ends_with(".vol")
-                && !keep.contains(name)
                 && linked_volfile(&dir.join(name)).is_none_or(|it| !keep.contains(&it))
         };
         let gone = disk::sweep(&dir, &keep, is_left);

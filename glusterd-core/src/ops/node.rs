@@ -20,8 +20,7 @@ use crate::rpc::brick::{BrickAnswer, BrickProc};
 use crate::store::{Store, View};
 use crate::supervise::{CallFailed, Running, Supervisor, Turns};
 use coord_api::Revision;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -40,6 +39,7 @@ pub struct LocalNode {
     pub snapshot_work: Arc<SnapshotWork>,
     /// For quota's mounts and crawls, by the path that they use.
     pub quota_turns: Arc<Turns<String>>,
+    /// The requests for a volume's volfile that come at the same time share one look.
     pub mount_looks: Arc<Turns<VolumeName, Option<MountLook>>>,
     pub roots: RootSettings,
     pub trends: Arc<Trends>,

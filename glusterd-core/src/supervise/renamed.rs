@@ -110,7 +110,7 @@ impl Supervisor {
         }
     }
 
-    /// If the brick's process has got it under another name.
+    /// Makes the links for stock's daemon, if the brick has run since its node had another name. A failure is only logged.
     pub(super) async fn link_former_name(&self, view: &View, volume: &Volume, brick: &Brick) {
         let dirs = self.host.dirs();
         let Some(process) = self.host.process_of(&dirs.brick_pid_file(volume, brick)).await else {
