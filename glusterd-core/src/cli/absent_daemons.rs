@@ -4,6 +4,7 @@
 
 use crate::model::{Brick, Refusal, Status, Volume, daemon_port};
 use crate::ops::{ContactHost, ContactPort, PlanContext};
+use crate::options::has_client_quorum;
 use std::collections::BTreeSet;
 
 /// The first name of each member that is away.
@@ -66,7 +67,7 @@ pub(super) async fn first_with_daemon<'h>(
 pub async fn refuse_unstopped_sets(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
     let is_away = |brick: &Brick| !cx.view.alive.contains(&brick.node);
     let takes_writes = |set: &[Brick], runs: &dyn Fn(&Brick) -> bool| {
-        volume.layout.has_client_quorum(&volume.options, &Vec::from_iter(set.iter().map(runs)))
+        has_client_quorum(&volume.layout, &volume.options, &Vec::from_iter(set.iter().map(runs)))
     };
     let sets = volume.bricks.chunks(volume.layout.leaf()).filter(|set| takes_writes(set, &is_away));
     let up = that_answer(cx, hosts_of_away(cx, sets.clone().flatten())).await;

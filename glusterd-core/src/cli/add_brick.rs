@@ -24,7 +24,7 @@ use crate::ops::{
     Access, AwaitClients, CommandHooks, Commit, FindOpenFile, JoiningBricks, Operation,
     PlanContext, UnmarkBricks,
 };
-use crate::options::set_client_threads;
+use crate::options::{has_client_quorum, set_client_threads};
 use crate::rpc::Dict;
 use crate::store::Edit;
 use async_trait::async_trait;
@@ -208,7 +208,7 @@ impl AddBrick {
 fn outgrows_quorum(volume: &Volume, layout: &Layout) -> bool {
     let had_files = Vec::from_iter((0..layout.leaf()).map(|at| at < volume.layout.leaf()));
     let raises = layout.replica > volume.layout.replica;
-    raises && volume.is_started() && !layout.has_client_quorum(&volume.options, &had_files)
+    raises && volume.is_started() && !has_client_quorum(layout, &volume.options, &had_files)
 }
 
 /// Clients open their files anew on the new bricks, and lose those that too few copies have. Stock's daemon does not look.

@@ -12,6 +12,7 @@ use crate::ops::{
     ContactPort, FindMounts, FindUnhealed, GetFragmentVersions, GetStatus, NodeError, PlanContext,
     Responses,
 };
+use crate::options::has_client_quorum;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use uuid::Uuid;
@@ -151,7 +152,7 @@ pub async fn refuse_lost_quorum(
     let set = Vec::from_iter(set_of(volume, at).map(|(_, brick)| brick));
     // A brick runs on without its daemon, but the mounts' next graph does not find its port.
     let mut up: Vec<bool> = set.iter().map(|brick| status.is_online(brick) == Some(true)).collect();
-    let has_quorum = |up: &[bool]| volume.layout.has_client_quorum(&volume.options, up);
+    let has_quorum = |up: &[bool]| has_client_quorum(&volume.layout, &volume.options, up);
     let had_quorum = has_quorum(&up);
     // A file needs a quorum of the copies that have its name.
     let lacking = match volume.layout.kind == Kind::Replicate && had_quorum && up[at % leaf] {
@@ -222,7 +223,7 @@ pub async fn refuse_quorum_of_fewer(
     }
     let runs = |brick: &Brick| status.is_online(brick) == Some(true);
     let has_quorum = |of: &Volume, set: &[Brick]| {
-        of.layout.has_client_quorum(&of.options, &Vec::from_iter(set.iter().map(runs)))
+        has_client_quorum(&of.layout, &of.options, &Vec::from_iter(set.iter().map(runs)))
     };
     let name = &volume.name;
     for (now, then) in

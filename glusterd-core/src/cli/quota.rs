@@ -9,7 +9,7 @@
 use super::common::{self, CommandArgs, PoolStatus, STAGING, all_done, done_here, some_holders};
 use crate::model::{Brick, LimitKind, QUOTA_LIMITS_MAX, QuotaLimit, ROOT_GFID, Refusal, Volume};
 use crate::ops::{Access, ChangeQuota, Commit, Operation, PlanContext, QuotaStep};
-use crate::options::{self, OptionMap, number};
+use crate::options::{self, OptionMap, has_client_quorum, number};
 use crate::rpc::Dict;
 use async_trait::async_trait;
 use uuid::Uuid;
@@ -282,7 +282,7 @@ async fn refuse_unreached_set(
         PoolStatus::ask(cx, some_holders(cx.view, volume)?, volume.name.as_str(), false).await?;
     let runs = |brick: &Brick| status.is_online(brick) == Some(true);
     let takes_writes = |set: &[Brick]| {
-        volume.layout.has_client_quorum(&volume.options, &Vec::from_iter(set.iter().map(runs)))
+        has_client_quorum(&volume.layout, &volume.options, &Vec::from_iter(set.iter().map(runs)))
     };
     match sets.find(|set| !takes_writes(set)).and_then(|set| set.iter().find(|brick| !runs(brick)))
     {

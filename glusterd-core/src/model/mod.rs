@@ -4,7 +4,6 @@
 //! where; texts live in `mirror`.
 
 mod brick;
-mod client_quorum;
 mod file_operations;
 mod file_state;
 mod latin1;

@@ -4,6 +4,7 @@
 //! Pure.
 
 use crate::model::{Brick, Volume};
+use crate::options::has_client_quorum;
 use std::collections::BTreeSet;
 
 /// The bricks without which a command has not succeeded.
@@ -64,9 +65,11 @@ impl JoiningBricks {
         let numbers: BTreeSet<usize> = self.positions.iter().map(|at| at / leaf).collect();
         let sets = numbers.iter().filter_map(|at| self.volume.bricks.chunks(leaf).nth(*at));
         let (writable, unwritable): (Vec<_>, Vec<_>) = sets.partition(|set| {
-            self.volume
-                .layout
-                .has_client_quorum(&self.volume.options, &Vec::from_iter(set.iter().map(&may_run)))
+            has_client_quorum(
+                &self.volume.layout,
+                &self.volume.options,
+                &Vec::from_iter(set.iter().map(&may_run)),
+            )
         });
         let are_whole_sets = numbers.len() * leaf == self.positions.len();
         (are_whole_sets && !unwritable.is_empty())
