@@ -4,7 +4,7 @@
 
 use super::common::{PoolStatus, unanswered};
 use super::last_copy::set_of;
-use crate::model::{Brick, Kind, Refusal, Volume};
+use crate::model::{Brick, BrickSpec, Kind, Refusal, Volume};
 use crate::ops::{FindCorrupted, PlanContext};
 use std::collections::BTreeSet;
 
@@ -26,11 +26,29 @@ pub async fn refuse_last_intact(
     status: &PoolStatus,
     positions: &[usize],
 ) -> Result<(), Refusal> {
+    let found = find_last_intact(cx, volume, status, positions).await?;
+    let Some((leaving, harm)) = found else { return Ok(()) };
+    Err(Refusal::staged(format!(
+        "{harm}. To give them up, stop the brick by giving this twice: gluster volume reset-brick {} {leaving} start",
+        volume.name
+    )))
+}
+
+/// The brick of those at `positions` that such a file needs, with sentences that say so.
+///
+/// # Errors
+/// A brick that stays cannot be looked at.
+pub async fn find_last_intact(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    status: &PoolStatus,
+    positions: &[usize],
+) -> Result<Option<(BrickSpec, String)>, Refusal> {
     let layout = &volume.layout;
     let needed = match layout.kind {
         // What was found stays corrupted when the option is switched off.
-        _ if volume.options.value("features.bitrot").is_none() => return Ok(()),
-        Kind::Distribute => return Ok(()),
+        _ if volume.options.value("features.bitrot").is_none() => return Ok(None),
+        Kind::Distribute => return Ok(None),
         Kind::Replicate => 1,
         Kind::Disperse => layout.needed_fragments(),
     };
@@ -65,14 +83,15 @@ pub async fn refuse_last_intact(
             });
         let set = scrubbed.collect::<Result<Vec<_>, _>>()?;
         if let Some((staying, leaving, gfid)) = endangered(&set, needed) {
-            let (name, staying, leaving) = (&volume.name, staying.spec(), leaving.spec());
-            return Err(Refusal::staged(format!(
+            let (staying, leaving) = (staying.spec(), leaving.spec());
+            let harm = format!(
                 "Brick {leaving} is needed for files that are corrupted on {staying}, as <gfid:{gfid}>. Have them healed first: \
-                 'glusterd health' says how. To give them up, stop the brick: gluster volume reset-brick {name} {leaving} start"
-            )));
+                 'glusterd health' says how"
+            );
+            return Ok(Some((leaving, harm)));
         }
     }
-    Ok(())
+    Ok(None)
 }
 
 /// A brick that stays, one that leaves, and a file that is corrupted on the first and cannot be read without the second.

@@ -140,12 +140,26 @@ pub async fn refuse_lost_quorum(
     status: &PoolStatus,
     at: usize,
 ) -> Result<(), Refusal> {
+    let Some(harm) = find_lost_quorum(cx, volume, status, at).await else { return Ok(()) };
+    let (name, brick) = (&volume.name, volume.bricks[at].spec());
+    Err(Refusal::staged(format!(
+        "{harm}. To go on all the same, stop the brick first, by giving this twice: gluster volume reset-brick {name} {brick} start"
+    )))
+}
+
+/// Sentences that say why mounts could not write without the brick at position `at`, and what helps. `None`: they could, or there are none.
+pub async fn find_lost_quorum(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    status: &PoolStatus,
+    at: usize,
+) -> Option<String> {
     let (leaf, leaving) = (volume.layout.leaf(), &volume.bricks[at]);
+    if let Some(harm) = find_silent_thin_arbiter(cx, volume, status, leaving).await {
+        return Some(harm);
+    }
     let way_around = match volume.layout.kind {
-        Kind::Distribute => return Ok(()),
-        Kind::Replicate if volume.layout.thin_arbiter > 0 => {
-            return refuse_without_thin_arbiter(cx, volume, status, leaving).await;
-        }
+        Kind::Distribute => return None,
         Kind::Replicate => format!("set {} cluster.quorum-type none", volume.name),
         Kind::Disperse => format!("reset {} disperse.quorum-count", volume.name),
     };
@@ -165,13 +179,10 @@ pub async fn refuse_lost_quorum(
     up[at % leaf] = false;
     let lacks_bricks = !has_quorum(&up);
     up.iter_mut().zip(&set).for_each(|(up, brick)| *up &= !lacking.contains(&brick.id));
-    if !had_quorum || has_quorum(&up) {
-        return Ok(());
+    if !had_quorum || has_quorum(&up) || !has_mounts(cx, volume, leaving).await {
+        return None;
     }
     let (name, brick) = (&volume.name, leaving.spec());
-    if !has_mounts(cx, volume, leaving).await {
-        return Ok(());
-    }
     let remedy = match lacks_bricks {
         true => format!(
             "Start the other nodes, their glusterd and their bricks (gluster volume start {name} force)"
@@ -180,32 +191,29 @@ pub async fn refuse_lost_quorum(
             "Another copy lacks files: wait until 'gluster volume heal {name} info' lists nothing"
         ),
     };
-    Err(Refusal::staged(format!(
-        "Without brick {brick} its set has no quorum, and mounts would fail until the new brick is healed. {remedy}, or do without a quorum until then: gluster volume {way_around}. \
-         To go on all the same, stop it first: gluster volume reset-brick {name} {brick} start"
-    )))
+    Some(format!(
+        "Without brick {brick} its set has no quorum, and mounts would fail until the new brick is healed. {remedy}, or do without a quorum until then: gluster volume {way_around}"
+    ))
 }
 
 /// One of two copies serves only beside the thin arbiter.
-async fn refuse_without_thin_arbiter(
+async fn find_silent_thin_arbiter(
     cx: &PlanContext<'_>,
     volume: &Volume,
     status: &PoolStatus,
     leaving: &Brick,
-) -> Result<(), Refusal> {
+) -> Option<String> {
     let runs = status.is_online(leaving) == Some(true);
-    let Some((host, port)) = volume.thin_arbiter_address(daemon_port()).filter(|_| runs) else {
-        return Ok(());
-    };
+    let (host, port) = volume.thin_arbiter_address(daemon_port()).filter(|_| runs)?;
     let accepts = cx.ask_here(ContactPort { host: host.to_owned(), port }).await;
     if accepts.is_ok_and(|accepts| accepts.is_some()) || !has_mounts(cx, volume, leaving).await {
-        return Ok(());
+        return None;
     }
-    let (name, brick) = (&volume.name, leaving.spec());
-    Err(Refusal::staged(format!(
-        "The thin arbiter does not answer at {host}:{port}, and without brick {brick} mounts would fail until the new brick is healed. \
-         Start the thin arbiter. To go on all the same, stop the brick first: gluster volume reset-brick {name} {brick} start"
-    )))
+    Some(format!(
+        "The thin arbiter does not answer at {host}:{port}, and without brick {} mounts would fail until the new brick is healed. \
+         Start the thin arbiter",
+        leaving.spec()
+    ))
 }
 
 /// For a removal that makes `after` of `volume`.

@@ -1,10 +1,12 @@
-//! `reset-brick … start`: stops a brick, but is refused once if the brick has files that no other one has in full.
+//! `reset-brick … start`: stops a brick, but is refused once if the brick has files that no other one has in full, or mounts need it.
 //!
 //! The brick is emptied next, and stock's daemon does not look. The command is also the way to give such files up, and the way to stop a brick
-//! whose disk has failed. So only a file that was found counts, and the command goes on when it is given again (decision 0153).
+//! whose disk has failed. So only harm that was found counts, and the command goes on when it is given again (decision 0153).
 
+use super::common::PoolStatus;
 use super::common::{PRE_VALIDATION, blamed};
-use super::last_copy::{find_needed_fragment, set_of, status_of_sets};
+use super::corrupted_files::find_last_intact;
+use super::last_copy::{find_lost_quorum, find_needed_fragment, set_of, status_of_sets};
 use super::missing_mounts::await_mounts_at_sets;
 use super::new_copies::{copies_that_count, empty_copies};
 use crate::model::{Kind, Refusal, Volume};
@@ -13,6 +15,8 @@ use std::time::Duration;
 
 /// A disk that has failed may never answer.
 const LOOK_BOUND: Duration = Duration::from_secs(3);
+/// The look at the quorum waits for mounts that come back, and for a thin arbiter whose machine is off.
+const QUORUM_BOUND: Duration = Duration::from_secs(12);
 
 /// For the brick at position `at`.
 ///
@@ -35,35 +39,60 @@ pub async fn stop_for_reset(
     retired.map_err(|error| blamed(cx.view, brick.node, &error, PRE_VALIDATION))
 }
 
-/// `None`: no such file was found.
+/// It names all harm, since the next command confirms it all. `None`: none was found.
 async fn warning(cx: &PlanContext<'_>, volume: &Volume, at: usize) -> Option<String> {
+    if volume.layout.kind == Kind::Distribute {
+        return None;
+    }
+    let status = within_bound(status_of_sets(cx, volume, &[at])).await;
+    let status = status.as_ref();
+    let corrupted = async {
+        let (_, harm) = within_bound(find_last_intact(cx, volume, status?, &[at])).await??;
+        Some(harm)
+    };
+    let quorum = async {
+        let look = find_lost_quorum(cx, volume, status?, at);
+        within(QUORUM_BOUND, async { Ok::<_, Refusal>(look.await) }).await?
+    };
+    let found = tokio::join!(find_only_copy(cx, volume, status, at), corrupted, quorum);
+    let harm = Vec::from_iter(<[_; 3]>::from(found).into_iter().flatten()).join(". ");
+    (!harm.is_empty()).then(|| format!("{harm}. To stop it all the same, give this command again"))
+}
+
+/// Sentences that name a file which waits to be healed from this brick alone. `status`: `None` if the bricks have not answered.
+async fn find_only_copy(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    status: Option<&PoolStatus>,
+    at: usize,
+) -> Option<String> {
     let gfid = match volume.layout.kind {
-        Kind::Distribute => None,
-        Kind::Replicate => unhealed_file(cx, volume, at).await,
         Kind::Disperse => {
-            let status = within_bound(status_of_sets(cx, volume, &[at])).await?;
-            within_bound(find_needed_fragment(cx, volume, &status, at))
-                .await?
-                .map(|it| it.to_string())
+            within_bound(find_needed_fragment(cx, volume, status?, at)).await??.to_string()
         }
-    }?;
+        _ => unhealed_file(cx, volume, status, at).await?,
+    };
     let (name, brick) = (&volume.name, volume.bricks[at].spec());
     Some(format!(
         "Brick {brick} has files that no other brick serves in full, as <gfid:{gfid}>: they fail while it is stopped, and are lost if it is emptied. Start all bricks, and wait until \
-         'gluster volume heal {name} info' lists nothing. To stop it all the same, give this command again"
+         'gluster volume heal {name} info' lists nothing"
     ))
 }
 
 /// The gfid of a file that all other copies with data lack, or have in an earlier state.
-async fn unhealed_file(cx: &PlanContext<'_>, volume: &Volume, at: usize) -> Option<String> {
+async fn unhealed_file(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    status: Option<&PoolStatus>,
+    at: usize,
+) -> Option<String> {
     let brick = &volume.bricks[at];
     // The brick is looked at also if the others do not answer.
-    let status = within_bound(status_of_sets(cx, volume, &[at])).await;
-    let empty = match &status {
+    let empty = match status {
         Some(status) => within_bound(empty_copies(cx, volume, status, &[at])).await,
         None => None,
     };
-    let runs = |brick| status.as_ref().is_some_and(|it| it.is_online(brick) == Some(true));
+    let runs = |brick| status.is_some_and(|it| it.is_online(brick) == Some(true));
     // A copy that is down may have been stopped to be emptied as well.
     let counts = |(it, other): &(usize, _)| {
         *it != at && !volume.layout.is_arbiter(*it) && (runs(*other) || !runs(brick))
@@ -73,9 +102,13 @@ async fn unhealed_file(cx: &PlanContext<'_>, volume: &Volume, at: usize) -> Opti
     within_bound(cx.ask(brick.node, FindUnhealed { path: brick.path.clone(), ids })).await?
 }
 
-/// `None`: the look has failed, or took too long, which the log says.
 async fn within_bound<T, E>(look: impl Future<Output = Result<T, E>>) -> Option<T> {
-    let found = tokio::time::timeout(LOOK_BOUND, look).await.ok().and_then(Result::ok);
+    within(LOOK_BOUND, look).await
+}
+
+/// `None`: the look has failed, or took too long, which the log says.
+async fn within<T, E>(bound: Duration, look: impl Future<Output = Result<T, E>>) -> Option<T> {
+    let found = tokio::time::timeout(bound, look).await.ok().and_then(Result::ok);
     if found.is_none() {
         tracing::warn!(
             "a look at the bricks has failed or took too long: reset-brick may stop a brick that is needed for healing"

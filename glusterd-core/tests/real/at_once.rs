@@ -43,7 +43,13 @@ fn bricks_that_are_reset_in_a_row_leave_mounts_their_quorum() {
     field.until("all files exist", SETTLE, |field| Writer::rounds(&field.client).0 > 40);
     field.must(1, "volume reset-brick v node1:/srv/b/v start");
     field.must(1, "volume reset-brick v node1:/srv/b/v node1:/srv/b/v commit force");
-    field.must(1, "volume reset-brick v node2:/srv/b/v start");
+    // Until its root is healed, the first brick may lack files for all that the daemon knows.
+    let stop = "volume reset-brick v node2:/srv/b/v start";
+    let first = field.gluster(1, stop);
+    if first.exit != 0 {
+        assert!(first.err.contains("Another copy lacks files"), "{first:?}");
+        field.must(1, stop);
+    }
     writer.end(&field.client);
 }
 

@@ -43,6 +43,8 @@ fn a_brick_stays_until_a_corrupted_fragment_of_another_one_is_healed() {
     corrupt_and_scrub(&field);
     let replace = "volume replace-brick v node2:/srv/b/v node2:/srv/b/new commit force";
     refused(&field, replace, "is needed for files that are corrupted on node3:/srv/b/v");
+    let stop = "volume reset-brick v node2:/srv/b/v start";
+    refused(&field, stop, "is needed for files that are corrupted on node3:/srv/b/v");
     finds(field.node(1), &["files-corrupted"], 2);
     must(field.node(3), "cd /srv/b/v/.glusterfs && mv quarantine kept && touch quarantine");
     refused(&field, replace, "not known which files are corrupted on node3:/srv/b/v");

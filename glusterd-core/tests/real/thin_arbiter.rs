@@ -88,6 +88,21 @@ fn a_single_copy_has_no_thin_arbiter() {
     assert_eq!(field.client.sh("ls /mnt/m").out, "d\n");
 }
 
+/// The group `virt` sets that quorum. With stock's daemon mounts fail until the new brick is healed.
+#[test]
+fn a_thin_arbiter_is_no_part_of_the_clients_quorum() {
+    let field = filled("node{1,2}:/srv/b/v");
+    field.must(1, "volume set v cluster.quorum-type auto");
+    let replace = "volume replace-brick v node1:/srv/b/v node1:/srv/b/w commit force";
+    refused(&field, replace, "its set has no quorum");
+    let stop = "volume reset-brick v node1:/srv/b/v start";
+    refused(&field, stop, "its set has no quorum");
+    field.must(1, stop);
+    field.until("the mount fails, as the refusals have said", SETTLE, |field| {
+        field.client.sh("echo new > /mnt/m/d/1 && sync /mnt/m/d/1").exit != 0
+    });
+}
+
 /// With stock's daemon the removal succeeds, and clients read `old` when the good copy is down.
 #[test]
 fn a_set_leaves_when_the_sets_behind_it_are_healed() {
