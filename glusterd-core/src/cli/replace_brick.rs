@@ -223,11 +223,15 @@ impl ReplaceBrick {
             refuse_left_links(alone)?;
         }
         refuse_set_back(new)?;
-        if self.resets() {
-            return Ok(());
+        // The folder of a brick that is reset may have its own files, also without a note of which brick it was.
+        let is_of_other =
+            new.checked.former_id.as_ref().is_some_and(|it| *it != after.bricks[at].id);
+        if is_of_other || !self.resets() {
+            refuse_other_fragments(&after.layout, at, new)?;
         }
-        refuse_other_fragments(&after.layout, at, new)?;
         match kind {
+            Kind::Replicate if self.resets() => refuse_arbiters_as_copies(after, alone),
+            _ if self.resets() => Ok(()),
             Kind::Replicate => {
                 refuse_former_files(alone).and(refuse_arbiters_as_copies(after, alone))
             }

@@ -164,3 +164,30 @@ fn bricks_with_shards_start_with_sharding_alone() {
     field.must(1, "volume start v");
     assert_eq!(field.client.sh(&format!("{mount} && cat /mnt/m/large | wc -c")).out, "10485760\n");
 }
+
+#[test]
+fn a_second_brick_of_a_set_is_not_stopped_under_a_mount_without_a_warning() {
+    let field = with_mounted("volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    let writer = Writer::begin(&field.client);
+    field.must(1, "volume reset-brick v node1:/srv/b/v start");
+    refused(&field, "volume reset-brick v node2:/srv/b/v start", "its set has no quorum");
+    writer.end(&field.client);
+}
+
+/// What an administrator says of the age of files may be true of the wrong ones too.
+#[test]
+fn no_brick_is_reset_to_the_fragments_of_another_or_to_an_arbiters_files() {
+    let kinds = [
+        ("disperse 3 redundancy 1", "from its time as brick 3 of a set"),
+        ("replica 3 arbiter 1", "like an arbiter"),
+    ];
+    for (kind, why) in kinds {
+        let field = with_mounted(&format!("volume create v {kind} node{{1,2,3}}:/srv/b/v force"));
+        must(&field.client, "seq 3000 > /mnt/m/f && umount /mnt/m");
+        field.must(1, "volume reset-brick v node2:/srv/b/v start");
+        must(field.node(2), "rm -r /srv/b/v");
+        field.node(3).copy_folder("/srv/b/v", field.node(2), "/srv/b/v");
+        must(field.node(2), VOUCH);
+        refused(&field, "volume reset-brick v node2:/srv/b/v node2:/srv/b/v commit force", why);
+    }
+}
