@@ -64,6 +64,17 @@ impl OptionList {
     pub fn is_on(&self, key: &str) -> bool {
         self.flag(key) == Some(true)
     }
+
+    /// A list of clients such as `auth.allow`, unless it has its default: `NONE` for `auth.reject`, else `*`.
+    pub fn client_list(&self, key: &str) -> Option<&str> {
+        let default = if key == "auth.reject" { "NONE" } else { "*" };
+        self.value(key).filter(|it| *it != default)
+    }
+
+    /// Whether it is set, and to anything but a word for no.
+    pub fn is_set_unless_off(&self, key: &str) -> bool {
+        self.contains(key) && self.flag(key) != Some(false)
+    }
 }
 
 /// Source: libglusterfs/src/common-utils.c `gf_string2boolean` (v10.3).

@@ -215,8 +215,7 @@ impl Volume {
 
     /// Whether the bricks turn some machines away. Otherwise whoever can fetch the volfile can change all files.
     pub fn restricts_clients(&self) -> bool {
-        let is_set =
-            |key: &str| self.options.value(key).is_some_and(|it| !["*", "NONE"].contains(&it));
+        let is_set = |key: &str| self.options.client_list(key).is_some();
         ["auth.allow", "auth.reject"].into_iter().any(is_set) || self.options.is_on("server.ssl")
     }
 

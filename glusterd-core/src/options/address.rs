@@ -58,7 +58,9 @@ fn directory_clients(allow: &str) -> impl Iterator<Item = &str> {
 /// `None`: only a name server could tell.
 fn covers(entry: &str, client: IpAddr) -> Option<bool> {
     if !is_network(entry) {
-        let is_address = is_ipv4(entry) || is_ipv6(entry);
+        // Bricks have the C library resolve other forms, as with leading zeros.
+        let is_plain = entry.contains('*') || entry.parse::<Ipv4Addr>().is_ok();
+        let is_address = if is_ipv4(entry) { is_plain } else { is_ipv6(entry) };
         return is_address.then(|| pattern::fits(entry, &client.to_string()));
     }
     let (network, length) = entry.split_once('/')?;
@@ -184,6 +186,7 @@ mod tests {
             check(Some(allow), Some(allow), false);
             // It may be this client's name.
             check(Some(allow), Some("node1"), false);
+            check(Some(allow), Some("10.001.002.003"), false);
         }
         for allow in ["10.1.3.*", "10.1.3.0/24", "node1", "/dir(10.1.2.3)", "fe80::1"] {
             check(Some(allow), None, false);

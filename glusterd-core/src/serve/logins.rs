@@ -4,10 +4,11 @@
 //! where the bricks would turn their programs away without it, as they do with stock: a virtual machine that
 //! runs as a user of its own has to find its disk. The same goes for other members that have the volume mounted: their mounts come here when their
 //! own daemon restarts, and without the login they would unmount themselves at the next change.
+//!
+//! `auth.reject` counts for nothing here: bricks turn such a client away with the login too (xlators/protocol/server/src/authenticate.c:189, v10.3).
 
 use super::registry::Connection;
 use super::specs::MirrorSpecs;
-use super::volfile_rules::{client_lists, is_open_to, is_open_to_all};
 use crate::membership::AddressOwner;
 use crate::model::{Volume, daemon_port};
 use crate::options::{admits, admits_to_directory, directory_host_names, host_names};
@@ -22,6 +23,16 @@ use tracing::warn;
 /// For finding out from which of its addresses this machine reaches the bricks, and where a name of `auth.allow` leads.
 const WAYS_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// `None`: all clients.
+fn allowed(volume: &Volume) -> Option<&str> {
+    volume.options.client_list("auth.allow")
+}
+
+/// Whether the client is allowed by its address alone, wherever host names lead.
+fn is_allowed(volume: &Volume, client: IpAddr) -> bool {
+    admits(allowed(volume), None, client.to_canonical(), &Default::default())
+}
+
 impl MirrorSpecs {
     /// For the client `from` on another machine, at the address `ip`. A connection that has got the login keeps it: bricks that
     /// have just started do not list its mount yet.
@@ -31,7 +42,7 @@ impl MirrorSpecs {
         from: &Connection,
         ip: IpAddr,
     ) -> bool {
-        if is_open_to_all(volume) {
+        if allowed(volume).is_none() {
             return false;
         }
         let needs = from.knows(&volume.credentials) || self.has_mount_by_login(volume, ip).await;
@@ -43,13 +54,13 @@ impl MirrorSpecs {
 
     /// A member may reach the bricks from another address than this daemon, as on a network for storage.
     async fn has_mount_by_login(&self, volume: &Arc<Volume>, ip: IpAddr) -> bool {
-        if !is_open_to(volume, ip) && !self.is_of_pool(ip).await {
+        if !is_allowed(volume, ip) && !self.is_of_pool(ip).await {
             return false;
         }
         let mut shut_out = Vec::new();
         for address in std::iter::once(ip).chain((self.other_addresses)(ip)) {
             // A mount of a directory needs no login, which would open all others.
-            if !is_open_to(volume, address) && !self.has_directory_for(volume, address).await {
+            if !is_allowed(volume, address) && !self.has_directory_for(volume, address).await {
                 shut_out.push(address);
             }
         }
@@ -84,7 +95,7 @@ impl MirrorSpecs {
 
     /// For the client `from` of a user of this machine. A connection that has got the login keeps it, also while names are not resolved.
     pub(super) async fn user_needs_login(&self, volume: &Volume, from: &Connection) -> bool {
-        if is_open_to_all(volume) {
+        if allowed(volume).is_none() {
             return false;
         }
         let needs = from.knows(&volume.credentials) || !self.is_admitted(volume).await;
@@ -121,22 +132,16 @@ impl MirrorSpecs {
         }
     }
 
-    /// Whether the bricks let an address of this machine in. Other nodes may resolve a name otherwise, and a client must not lose their
-    /// bricks: so only a name that the pool has for this node can allow it, and such a name always rejects it.
+    /// Whether an address of this machine is allowed. Other nodes may resolve a name otherwise, and a client must not lose their
+    /// bricks: so only a name that the pool has for this node can allow it.
     async fn lets_in(&self, volume: &Volume, own: IpAddr) -> bool {
-        let (view, own, [allow, reject]) =
-            ((self.view)(), own.to_canonical(), client_lists(volume));
+        let (view, own, allow) = ((self.view)(), own.to_canonical(), allowed(volume));
         let own_names = view.peers.get(&view.me).map_or(&[][..], |it| &it.hostnames);
         let is_own = |name: &&str| own_names.iter().any(|it| it == name);
-        let rejected = Vec::from_iter(reject.into_iter().flat_map(host_names));
-        if rejected.iter().any(is_own) {
-            return false;
-        }
-        let allowed = allow.into_iter().flat_map(host_names).filter(is_own);
-        let names = Vec::from_iter(allowed.chain(rejected));
+        let names = Vec::from_iter(allow.into_iter().flat_map(host_names).filter(is_own));
         let lookups = Vec::from_iter(names.iter().map(|name| self.last_addresses(name)));
         let leads = join_all(lookups).await.into_iter().map(|found| found.contains(&own));
-        admits(allow, reject, own, &names.into_iter().zip(leads).collect())
+        admits(allow, None, own, &names.into_iter().zip(leads).collect())
     }
 
     /// Whether `auth.allow` lets the client into a directory.

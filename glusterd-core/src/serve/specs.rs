@@ -578,7 +578,7 @@ mod tests {
         check(&[("auth.allow", "*")], client).await;
         check(&[("auth.allow", "10.0.0.*"), ("auth.reject", "10.0.0.9")], client).await;
         check(&[("auth.allow", "10.0.9.*")], trusted).await;
-        check(&[("auth.reject", "10.0.0.*")], trusted).await;
+        check(&[("auth.reject", "10.0.0.*")], client).await;
 
         let name = "gluster_shared_storage";
         let shared = || Volume { name: VolumeName::parse(name).unwrap(), ..volume() };

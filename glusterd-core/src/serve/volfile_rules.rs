@@ -45,19 +45,9 @@ pub(super) fn other_servers<'a>(view: &'a View, bricks: &'a [Brick]) -> Vec<&'a 
     view.others().filter(|peer| view.alive.contains(&peer.id)).filter_map(name).collect()
 }
 
-/// `auth.allow` and `auth.reject`, unless they have their defaults.
-pub(super) fn client_lists(volume: &Volume) -> [Option<&str>; 2] {
-    [("auth.allow", "*"), ("auth.reject", "NONE")]
-        .map(|(key, default)| volume.options.value(key).filter(|it| *it != default))
-}
-
-pub(super) fn is_open_to_all(volume: &Volume) -> bool {
-    client_lists(volume) == [None, None]
-}
-
 /// Whether the bricks let a client in by its address alone, wherever host names lead.
-pub(super) fn is_open_to(volume: &Volume, client: IpAddr) -> bool {
-    let [allow, reject] = client_lists(volume);
+fn is_open_to(volume: &Volume, client: IpAddr) -> bool {
+    let [allow, reject] = ["auth.allow", "auth.reject"].map(|key| volume.options.client_list(key));
     admits(allow, reject, client.to_canonical(), &Default::default())
 }
 

@@ -238,10 +238,26 @@ fn users_of_a_node_that_is_allowed_by_its_name_get_no_login() {
     check("auth.allow node1,node2,node3", "False");
     check("auth.reject NONE", "False");
     check("auth.reject node2,gone.invalid", "False");
-    check("auth.reject node1", "True");
+    check("auth.reject node1", "False");
     check("auth.reject NONE auth.allow node2", "True");
     field.edit_hosts(1, "/ node3/d");
     check("auth.allow '10.*'", "False");
+}
+
+/// Whoever got the login meanwhile would keep it, and could mount from anywhere afterwards.
+#[test]
+fn a_volume_that_is_closed_for_a_while_gives_no_login_away() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume set v auth.reject '*'");
+    for daemon in ["127.0.0.1", "node2"] {
+        as_nobody(field.node(1), &format!("assert 'password' not in volfile('{daemon}', 'v')"));
+    }
+    // Nobody could have used it.
+    field.must(1, "volume start v");
+    let by_login = "timeout 30 mount -t glusterfs localhost:/v /mnt/m && touch /mnt/m/f";
+    field.node(1).sh(by_login);
+    assert_eq!(field.node(1).sh("ls /srv/b/v").out, "");
 }
 
 /// The machine with the number `n` calls the nodes' second addresses from one of its own.
