@@ -145,7 +145,7 @@ fn removals_that_may_not_start() {
     );
     check(
         &start,
-        &plain(|v| v.options.set("cluster.nufa", "on")),
+        &plain(|v| v.options.set("cluster.nufa", "enabled")),
         "With cluster.nufa mounts would go on making files on the bricks that leave, and these would be lost. First: gluster \
          volume reset v cluster.nufa",
         STAGED,
