@@ -7,7 +7,7 @@ use super::decision::risk_line;
 use super::reconcile::IDLE_BARRIER;
 use crate::boot::Side;
 use crate::model::{Brick, Volume};
-use crate::options::{is_bound_to_data, with_stale_attributes};
+use crate::options::{is_apart, is_bound_to_data, with_stale_attributes};
 use std::collections::BTreeSet;
 
 /// What each answer does to data and to clients; empty, or lines that follow those of [`difference`].
@@ -37,9 +37,8 @@ pub(super) fn risks(files: &Volume, service: &Volume) -> String {
     }
     let keys = files.options.iter().chain(service.options.iter()).filter(|it| *it != IDLE_BARRIER);
     let keys = keys.map(|(key, _)| key);
-    let differs = |key: &&str| {
-        is_bound_to_data(key) && files.options.value(key) != service.options.value(key)
-    };
+    let differs =
+        |key: &&str| is_bound_to_data(key) && is_apart(key, &files.options, &service.options);
     for key in keys.filter(differs).collect::<BTreeSet<_>>() {
         let change = |from: &Volume, to: &Volume| {
             let [from, to] = [from, to].map(|it| it.options.value(key).unwrap_or("its default"));
@@ -47,9 +46,9 @@ pub(super) fn risks(files: &Volume, service: &Volume) -> String {
         };
         told.push(risk_line(Side::Service, &change(files, service)));
         // This node runs as its files say. Others may have used what only the service has switched on.
-        let is_switched_on =
-            service.options.value(key).is_some() && service.options.flag(key) != Some(false);
-        if is_switched_on || with_stale_attributes(service).any(|it| it == key) {
+        if service.options.is_set_unless_off(key)
+            || with_stale_attributes(service).any(|it| it == key)
+        {
             told.push(risk_line(Side::Files, &change(service, files)));
         }
     }

@@ -7,7 +7,7 @@
 use crate::model::{
     DefragStatus, FileState, Global, NodeId, OptionList, ReplicationSession, Status, Volume,
 };
-use crate::options::{is_bound_to_data, is_own_key};
+use crate::options::{is_apart, is_bound_to_data, is_own_key};
 use std::collections::BTreeSet;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,7 +110,7 @@ pub const IDLE_BARRIER: (&str, &str) = ("features.barrier", "disable");
 /// Whether `files` have a value that `there` lacks of an option on which data or clients depend.
 pub fn has_own_binding_option(files: &OptionList, there: &OptionList) -> bool {
     let mut options = files.iter().filter(|it| *it != IDLE_BARRIER);
-    options.any(|(key, value)| is_bound_to_data(key) && there.value(key) != Some(value))
+    options.any(|(key, _)| is_bound_to_data(key) && is_apart(key, files, there))
 }
 
 /// Whether data or clients may depend on what only the `files` of a volume say.
@@ -193,6 +193,16 @@ mod tests {
     use crate::model::{LimitKind, QuotaLimit, Task, TaskKind};
     use crate::supervise::sample;
     use uuid::Uuid;
+
+    #[test]
+    fn squashing_is_not_given_up_without_a_question() {
+        let asks = |value: &str| {
+            let mut files = OptionList::default();
+            files.set("server.root-squash", value);
+            has_own_binding_option(&files, &OptionList::default())
+        };
+        assert!(asks("on") && !asks("disable"));
+    }
 
     /// "7" is version 7 of the volume, "7x" another state of that version, "b3" version 3 of another
     /// volume, "-" none.

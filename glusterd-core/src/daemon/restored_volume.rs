@@ -5,9 +5,11 @@
 
 use super::reconcile::taken_volume;
 use crate::model::{OptionList, ReplicationSession, ReplicationState, Volume, VolumeName};
-use crate::options::{is_bound_to_data, is_needed_by_files, is_of_process};
+use crate::options::{is_bound_to_data, is_needed_by_files, is_of_protection};
 use serde::Serialize;
 use std::collections::BTreeSet;
+
+const FIXED_FILES: [&str; 3] = ["features.read-only", "features.worm", "features.worm-file-level"];
 
 /// What has become of the backup's volumes.
 #[derive(Debug, Default)]
@@ -44,9 +46,13 @@ impl RestoredVolumes {
         }
         volume.op_version = volume.op_version.max(saved.op_version);
         volume.client_op_version = volume.client_op_version.max(saved.client_op_version);
-        // Clients that were squashed would be root again, and at a shared process those of other volumes too.
+        // A volume that takes no changes stays so, and no volfile can be made with both ways to say it.
+        let is_fixed = FIXED_FILES.iter().any(|key| known.options.is_on(key));
         let stays = |key: &str| {
-            is_bound_to_data(key) || is_of_process(key) || is_needed_by_files(known, key)
+            (is_fixed && FIXED_FILES.contains(&key))
+                || is_bound_to_data(key)
+                || is_of_protection(&known.options, key)
+                || is_needed_by_files(known, key)
         };
         let (options, found) =
             merged_options(known.name.as_str(), &known.options, &saved.options, stays);

@@ -52,12 +52,12 @@ pub use of_data::{
     COMPRESSION, forget_outdated_rebalance, is_bound_to_data, is_needed_by_files, rehashed_names,
     renamed_attribute, with_stale_attributes,
 };
-pub use of_process::{is_of_process, process_options_apart};
+pub use of_process::{is_apart, process_options_apart};
 pub use opt::{Declared, Opt, Range, Reset, Rule, Scope, Value};
 pub use own::{MASTERS, OWN, PROMISED, is_own_key, master_names, rename_master};
 pub use pattern::fits as fits_pattern;
 pub use pool_keys::MAX_OP_VERSION;
-pub use protection::{keep_protection, lacking_protection};
+pub use protection::{is_of_protection, keep_protection, lacking_protection};
 pub use reset::{FAMILY, GRANULAR, ResetChange, ResetRequest, reset};
 pub use set::{Graphs, Needs, PoolOptions, Set, Target, stage_set};
 pub use starting::{start_faults, unfit_choices};

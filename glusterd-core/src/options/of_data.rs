@@ -1,5 +1,6 @@
 //! Options that cannot be set back by themselves: what the bricks hold, or how mounted clients reach it, depends on them.
 
+use super::of_process::is_of_process;
 use crate::model::{DefragStatus, SHARDING, Task, TaskKind, Volume, boolean};
 
 /// The option with which mounts and bricks compress what they send each other.
@@ -69,7 +70,9 @@ const KEYS: &[&str] = &[
 
 /// Whether a restore leaves this option of a volume, or of the pool, as it is, and a takeover asks before it gives a value up.
 pub fn is_bound_to_data(key: &str) -> bool {
-    KEYS.iter().any(|it| it.strip_suffix('*').map_or(*it == key, |start| key.starts_with(start)))
+    let fits = |it: &&str| it.strip_suffix('*').map_or(*it == key, |start| key.starts_with(start));
+    // Clients that were squashed would be root again, and at a shared process those of other volumes too.
+    KEYS.iter().any(fits) || is_of_process(key)
 }
 
 /// Options that keep a file's size or times in an attribute. It is not updated while they are off, and believed afterwards.

@@ -305,3 +305,21 @@ fn after_a_restore_on_two_nodes_neither_store_is_changed_until_one_is_given_up()
     field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
     assert_eq!(bricks(), ran);
 }
+
+/// No volfile can be made of a volume that has both of a pair.
+#[test]
+fn a_restore_brings_no_options_together_that_exclude_each_other() {
+    let node = Sandbox::started(Kind::Ours);
+    node.must("volume create v node1:/srv/b/v force");
+    node.must("volume set v features.read-only on performance.read-after-open no");
+    assert_eq!(node.sh("glusterd coordinator dump local: /run/before.json").exit, 0);
+    node.must("volume reset v");
+    node.must("volume set v features.worm on server.root-squash on");
+    node.end("TERM");
+    let restored = node.sh("glusterd coordinator restore --replace /run/before.json local:");
+    assert_eq!(restored.exit, 0, "{restored:?}");
+    node.start();
+    node.must("volume set v performance.cache-size 64MB");
+    let info = node.must("volume info v");
+    assert!(!info.contains("read-only") && !info.contains("read-after-open"), "{info}");
+}

@@ -139,12 +139,14 @@ fn a_snapshot_does_not_open_what_was_closed_after_it() {
     field.must(1, "snapshot create s v no-timestamp");
     field.must(1, "snapshot activate s");
     field.must(1, &format!("volume set v auth.reject {}", address(CLIENT)));
+    field.must(1, "volume set v server.allow-insecure off client.bind-insecure off");
     finds(field.node(1), &["snapshot-open"], 1);
     field.must(1, "snapshot clone c s");
     field.must(1, "volume stop v");
     field.must(1, "snapshot restore s");
     for volume in ["v", "c"] {
         field.must(1, &format!("volume start {volume}"));
+        assert!(field.must(1, &format!("volume info {volume}")).contains("allow-insecure: off"));
         let read = format!("mount -t glusterfs node1:/{volume} /mnt/m && cat /mnt/m/probe");
         assert_ne!(field.client.sh(&read).exit, 0, "{volume}");
         assert_eq!(
