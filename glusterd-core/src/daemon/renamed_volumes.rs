@@ -4,8 +4,10 @@ use super::changes::{Compared, Comparison};
 use super::reconcile::taken_volume;
 use crate::boot::Side;
 use crate::mirror::{Changed, volume_state};
-use crate::model::{Volume, VolumeName};
+use crate::model::{Brick, Kind, Volume, VolumeName};
 use crate::store::Edit;
+
+const OTHER_IDS: &str = ". Its bricks have other ids there (brick-id), so what waited to be healed under the former ones would never be";
 
 /// One volume. Neither side has the other one's name.
 pub(super) struct Renaming<'a> {
@@ -35,12 +37,13 @@ impl Comparison<'_> {
         let (new, former) = (&files.name, &there.name);
         match (self.decided, self.doubt(renaming)) {
             (None, Some(doubt)) => found.undecided.push(format!(
-                "volume {former} of the coordination service is called {new} in this node's files, and {doubt}"
+                "volume {former} of the coordination service is called {new} in this node's files, and {doubt}{}",
+                if has_other_ids(&self.renamed_volume(renaming), there) { OTHER_IDS } else { "" }
             )),
             (Some(Side::Service), _) => found.edits.push(Edit::NoteDeleted(files.id, new.clone())),
             (None, None) | (Some(Side::Files), _) => {
                 tracing::info!("volume {former} was renamed to {new} in the files");
-                let volume = taken_volume(files, Some(there));
+                let volume = self.renamed_volume(renaming);
                 found.edits.push(Edit::ForgetVolume(former.clone()));
                 found.edits.push(Edit::TakeVolume(Box::new(volume), now));
                 let known = &self.versioned.view.snapshots;
@@ -51,10 +54,26 @@ impl Comparison<'_> {
         }
     }
 
+    /// Copies note by brick id what others lack, and whoever replaces the name in all files changes the ids too. So they stay, unless another
+    /// daemon may have run the volume with the new ones.
+    fn renamed_volume(&self, renaming: &Renaming<'_>) -> Volume {
+        let Renaming { files, there } = *renaming;
+        let mut volume = taken_volume(files, Some(there));
+        if !there.is_started() && self.has_same_info(renaming) {
+            let pairs = volume.bricks.iter_mut().zip(&there.bricks);
+            pairs.for_each(|(brick, former)| brick.id.clone_from(&former.id));
+        }
+        volume
+    }
+
+    fn has_same_info(&self, Renaming { files, there }: &Renaming<'_>) -> bool {
+        let state = |volume| volume_state(volume, self.versioned.view.op_version());
+        state(files) == state(there)
+    }
+
     /// Why the new name is not simply taken.
-    fn doubt(&self, Renaming { files, there }: &Renaming<'_>) -> Option<&'static str> {
-        let view = &self.versioned.view;
-        let state = |volume| volume_state(volume, view.op_version());
+    fn doubt(&self, renaming: &Renaming<'_>) -> Option<&'static str> {
+        let (view, Renaming { files, there }) = (&self.versioned.view, renaming);
         let has_snapshots = view.snapshots.values().any(|it| *it.parent() == there.name);
         if view.deleted.has(files.id, files.name.as_str()) {
             Some("the pool has given that name up")
@@ -62,12 +81,23 @@ impl Comparison<'_> {
             Some(
                 "it is started: under the new name its bricks start anew, and clients have to mount again",
             )
-        } else if state(files) != state(there) || files.quota != there.quota {
+        } else if !self.has_same_info(renaming) || files.quota != there.quota {
             Some("more than the name differs")
         } else if has_snapshots || !there.sessions.is_empty() {
             Some("it has snapshots or replication sessions, whose files must have the new name too")
+        } else if there.layout.thin_arbiter > 0 {
+            Some(
+                "its thin arbiter would forget which copy is behind, so nothing may wait to be healed",
+            )
         } else {
             None
         }
     }
+}
+
+fn has_other_ids(volume: &Volume, former: &Volume) -> bool {
+    let is_renumbered = |brick: &Brick| {
+        former.bricks.iter().any(|it| it.reference() == brick.reference() && it.id != brick.id)
+    };
+    volume.layout.kind == Kind::Replicate && volume.bricks.iter().any(is_renumbered)
 }

@@ -161,6 +161,10 @@ fn a_filter_changes_the_volfile_that_is_served() {
 /// Ends the daemons, moves the folder of `v` and its files to the name `new` on every node, and starts them again.
 fn rename_in_the_files(field: &Field) {
     field.each(&NODES, |node| field.node(node).end("TERM"));
+    rename_and_start(field);
+}
+
+fn rename_and_start(field: &Field) {
     let rename = "cd /var/lib/glusterd/vols && mv v new && cd new && \
                   for f in v.* v-* trusted-v.*; do mv $f $(echo $f | sed -E 's/^(trusted-)?v/\\1new/'); done";
     field.each(&NODES, |node| assert_eq!(field.node(node).sh(rename).exit, 0));
@@ -191,6 +195,32 @@ fn a_volume_is_renamed_in_the_files() {
     field.agree(&NODES).unwrap();
     field.mount("new");
     assert_eq!(field.client.sh("cat /mnt/m/f3").out, "3\n");
+}
+
+/// With stock's daemon nothing waits to be healed afterwards, and mounts read what was overwritten.
+#[test]
+fn a_copy_is_healed_after_its_volumes_name_was_replaced_in_all_files() {
+    let field = pool();
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v");
+    fill(&field, 3);
+    field.must(1, "volume reset-brick v node1:/srv/b/v start");
+    let write = "echo X | dd of=/mnt/m/f3 conv=notrunc,fsync && umount /mnt/m";
+    assert_eq!(field.client.sh(write).exit, 0);
+    field.must(1, "volume stop v");
+    field.agree(&NODES).unwrap();
+    let renumber = "sed -i s/=v-client/=new-client/ /var/lib/glusterd/vols/v/bricks/*";
+    field.each(&NODES, |node| field.node(node).end("TERM"));
+    field.each(&NODES, |node| assert_eq!(field.node(node).sh(renumber).exit, 0));
+    rename_and_start(&field);
+    await_only_volume(&field, "new");
+    field.until("a start", SETTLE, |field| field.gluster(2, "volume start new").exit == 0);
+    field.until("it is healed", SETTLE, |field| {
+        field.gluster(1, "volume heal new");
+        field.node(1).read("/srv/b/v/f3") == "X\n"
+    });
+    // Stock's daemon would go on with these.
+    let ids = "grep -h brick-id /var/lib/glusterd/vols/new/bricks/* | grep -c =v-client";
+    field.each(&NODES, |node| assert_eq!(field.node(node).sh(ids).out, "3\n"));
 }
 
 #[test]
