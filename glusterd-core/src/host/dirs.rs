@@ -6,7 +6,7 @@
 
 use crate::model::{
     Brick, NodeId, SNAPSHOT_MOUNTS, SecondaryVolume, SnapshotOf, Volume, VolumeName, ZFS_SNAPSHOTS,
-    hashed_if_long, strip_dash_path,
+    below_snapshot_mounts, hashed_if_long, strip_dash_path,
 };
 use xxhash_rust::xxh64::xxh64;
 
@@ -91,7 +91,7 @@ impl Dirs {
         if let Some((_, name)) = path.split_once(ZFS_SNAPSHOTS) {
             return name.split('_').next();
         }
-        path.strip_prefix(SNAPSHOT_MOUNTS)?.split('/').nth(1)
+        below_snapshot_mounts(path)?.split('/').next()
     }
 
     pub fn brick_pid_file(&self, volume: &Volume, brick: &Brick) -> String {

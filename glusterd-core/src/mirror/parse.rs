@@ -9,9 +9,9 @@ use super::replication::session;
 use super::text::{OP_REBALANCE, OP_REMOVE_BRICK, OWN_ID, SNAPSHOT_KEYS, logical_volume};
 use crate::model::{
     Brick, BrickMount, Counts, Credentials, DefragStatus, Global, Kind, Layout, NodeId,
-    OP_VERSION_MAX, OP_VERSION_MIN, OptionList, Peer, PeerState, Progress, SNAPSHOT_MOUNTS,
-    SnapshotName, SnapshotOf, Status, Task, TaskKind, ThinArbiter, Transport, Volume, VolumeId,
-    VolumeName, VolumeSnapshot, ZFS,
+    OP_VERSION_MAX, OP_VERSION_MIN, OptionList, Peer, PeerState, Progress, SnapshotName,
+    SnapshotOf, Status, Task, TaskKind, ThinArbiter, Transport, Volume, VolumeId, VolumeName,
+    VolumeSnapshot, ZFS, below_snapshot_mounts,
 };
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::str::FromStr;
@@ -210,8 +210,8 @@ fn uuid_or_nil(lines: &mut Lines<'_>, key: &str) -> Result<Uuid, ParseError> {
 /// What follows `ID/brickN` in the path of a brick that came out of a snapshot. For volumes from before GlusterFS 3.6 only the brick's own
 /// node has that noted.
 fn below_own_mount(path: &str) -> Option<&str> {
-    let inside = path.strip_prefix(SNAPSHOT_MOUNTS)?;
-    inside.match_indices('/').nth(2).map(|(at, _)| &inside[at..])
+    let inside = below_snapshot_mounts(path)?;
+    inside.match_indices('/').nth(1).map(|(at, _)| &inside[at..])
 }
 
 /// One of `bricks/*`.

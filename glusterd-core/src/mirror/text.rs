@@ -7,8 +7,8 @@
 //! order and conditions as recorded from 10.3.
 
 use crate::model::{
-    Brick, Counts, DefragStatus, Global, NodeId, Peer, Progress, Release, SNAPSHOT_MOUNTS, Task,
-    TaskKind, ThinArbiter, Volume, VolumeSnapshot, dash_path,
+    Brick, Counts, DefragStatus, Global, NodeId, Peer, Progress, Release, Task, TaskKind,
+    ThinArbiter, Volume, VolumeSnapshot, below_snapshot_mounts, dash_path,
 };
 use std::fmt::Write;
 use uuid::Uuid;
@@ -158,7 +158,7 @@ pub fn brick(brick: &Brick, port: u16, release: Release) -> String {
 ///
 /// Source: glusterd-lvm-snapshot.c:700-760, glusterd-store.c:3710-3745 (v11.1).
 pub(super) fn logical_volume(path: &str) -> Option<String> {
-    let (id, rest) = path.strip_prefix(SNAPSHOT_MOUNTS)?.strip_prefix('/')?.split_once('/')?;
+    let (id, rest) = below_snapshot_mounts(path)?.split_once('/')?;
     let number: usize = rest.split('/').next()?.strip_prefix("brick")?.parse().ok()?;
     Some(format!("{id}_{}", number.checked_sub(1)?))
 }

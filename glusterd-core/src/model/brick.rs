@@ -12,10 +12,14 @@ pub const SNAPSHOT_MOUNTS: &str = "/run/gluster/snaps";
 /// Where the top of a btrfs is mounted for a moment, to make or remove a snapshot.
 pub const BTRFS_MOUNTS: &str = "/run/gluster/btrfs";
 
-/// Whether a path is written as one below [`SNAPSHOT_MOUNTS`].
+/// The rest of a path that is written as one below [`SNAPSHOT_MOUNTS`]. Stock's daemon puts `/var` in front where `/var/run` is no link.
+pub fn below_snapshot_mounts(path: &str) -> Option<&str> {
+    path.strip_prefix("/var").unwrap_or(path).strip_prefix(SNAPSHOT_MOUNTS)?.strip_prefix('/')
+}
+
+/// Whether [`below_snapshot_mounts`] finds a rest.
 pub fn is_in_snapshot_mounts(path: &str) -> bool {
-    let path = path.strip_prefix("/var").unwrap_or(path);
-    path.strip_prefix(SNAPSHOT_MOUNTS).is_some_and(|rest| rest.starts_with('/'))
+    below_snapshot_mounts(path).is_some()
 }
 
 /// `HOST:/absolute/path` as the user typed it.
@@ -108,7 +112,7 @@ impl Brick {
     pub fn own_mount(&self) -> Option<(&str, &BrickMount)> {
         let mount = self.mount.as_ref().filter(|mount| !mount.is_read_only())?;
         let folder = self.path.strip_suffix(self.mount_dir.trim_end_matches('/'))?;
-        let inside = folder.strip_prefix(SNAPSHOT_MOUNTS)?.strip_prefix('/')?;
+        let inside = below_snapshot_mounts(folder)?;
         (!inside.is_empty()).then_some((folder, mount))
     }
 
@@ -177,6 +181,7 @@ mod tests {
         let folder = "/run/gluster/snaps/ab/brick1";
         check("/run/gluster/snaps/ab/brick1/b", "/b", Some(folder));
         check(folder, "/", Some(folder));
+        check("/var/run/gluster/snaps/ab/brick1/b", "/b", Some(&format!("/var{folder}")));
         // As a brick was recorded that had been made in memory.
         check("/run/gluster/snaps/ab/brick1/b", "/gluster/snaps/ab/brick1/b", None);
         check("/run/gluster/snaps/ab", "/ab", None);

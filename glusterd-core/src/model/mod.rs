@@ -27,8 +27,8 @@ mod volume;
 mod word;
 
 pub use brick::{
-    BTRFS_MOUNTS, Brick, BrickRef, BrickSpec, ROOT_GFID, SNAPSHOT_MOUNTS, is_in_snapshot_mounts,
-    overlaps,
+    BTRFS_MOUNTS, Brick, BrickRef, BrickSpec, ROOT_GFID, SNAPSHOT_MOUNTS, below_snapshot_mounts,
+    is_in_snapshot_mounts, overlaps,
 };
 pub use file_operations::FILE_OPERATIONS;
 pub use file_state::FileState;

@@ -176,9 +176,11 @@ impl Supervisor {
         discards_files: bool,
     ) -> Result<Option<VolumeName>, String> {
         let own = view.volumes.values().flat_map(|volume| {
-            volume.local_bricks(view.me).map(|(_, brick)| (brick.place(), &volume.name))
+            volume.local_bricks(view.me).map(move |(_, brick)| self.place_of(volume, brick))
         });
-        let (places, volumes): (Vec<&str>, Vec<&VolumeName>) = own.unzip();
+        let (places, volumes): (Vec<String>, Vec<&VolumeName>) =
+            join_all(own).await.into_iter().unzip();
+        let places = Vec::from_iter(places.iter().map(String::as_str));
         if let Some((place, _)) = snapshot_under(&*self.host, &places, &[brick]).await? {
             return Ok(Some(volumes[place].clone()));
         }
@@ -188,6 +190,17 @@ impl Supervisor {
         let noted = noted_volume(&*self.host, brick).await;
         noted
             .map_err(|error| format!("whether {} was a volume's is not known: {error}", brick.path))
+    }
+
+    /// Where a brick really lies, which the files of stock's daemon do not say; its path if its disk does not tell.
+    async fn place_of<'v>(&self, volume: &'v Volume, brick: &Brick) -> (String, &'v VolumeName) {
+        let (host, path) = (self.host.clone(), brick.path.clone());
+        let read = async move { host.real_path(&path).await.ok() };
+        let found = match brick.place() == brick.path {
+            true => self.disk_reads.within(disk_of(volume, brick), DISK_TIMEOUT, read).await,
+            false => None,
+        };
+        (found.flatten().unwrap_or_else(|| brick.place().to_owned()), &volume.name)
     }
 
     /// Notes this node's bricks that volumes have left, for those that a former build has mounted.
