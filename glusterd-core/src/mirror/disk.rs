@@ -131,7 +131,14 @@ pub(super) fn move_to_trash(dir: &Path, target: &Path) -> io::Result<()> {
     if fs::symlink_metadata(target).is_ok() {
         fs::remove_dir_all(target)?;
     }
-    fs::rename(dir, target)
+    match fs::rename(dir, target) {
+        // Without `info` no daemon takes the rest for a volume or a snapshot.
+        Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+            remove(&dir.join("info"))?;
+            fs::remove_dir_all(dir)
+        }
+        moved => moved,
+    }
 }
 
 /// Removes everything that [`move_to_trash`] has put there, also before a crash.
