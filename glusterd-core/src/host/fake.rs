@@ -240,6 +240,10 @@ impl Host for FakeHost {
         }
     }
 
+    async fn brick_processes(&self) -> Vec<Process> {
+        self.state.lock().processes.values().filter(|it| it.has("--brick-port")).cloned().collect()
+    }
+
     async fn holds_open(&self, pid: i32, path: &str) -> bool {
         self.state.lock().open.contains(&(pid, path.to_owned()))
     }

@@ -12,52 +12,88 @@ use tokio::time::timeout;
 /// Reading a process's arguments can wait for the disk on which it hangs.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Writes these files again. To be called before anybody looks for bricks. Shared processes are left out: they do not tell which bricks they have.
+impl Process {
+    /// Whether it was started with this pid file of a volume, in whatever run directory.
+    pub fn has_pid_file(&self, pid_file: &str) -> bool {
+        self.has_pid_file_beside(pid_file)
+            && self
+                .option("-p")
+                .is_some_and(|own| Path::new(own).file_name() == Path::new(pid_file).file_name())
+    }
+
+    /// The same for any file in the folder of this one.
+    pub fn has_pid_file_beside(&self, pid_file: &str) -> bool {
+        let folders = |file| Path::new(file).components().rev().skip(1).take(2);
+        self.option("-p").is_some_and(|own| folders(own).eq(folders(pid_file)))
+    }
+}
+
+/// Writes these files again. To be called before anybody looks for bricks. Shared processes do not tell which bricks they have, so they are left
+/// to the supervisor, as those of another run directory are.
 pub async fn restore_pid_files(host: &dyn Host) {
     let run = host.dirs().run.clone();
-    let Ok(found) = timeout(SEARCH_TIMEOUT, blocking(move || lost(&run))).await else {
-        return tracing::warn!(
+    for (pid_file, pid) in search(move || lost(&run)).await {
+        restore_pid_file(host, &pid_file, pid).await;
+    }
+}
+
+/// Writes one such file, and logs that.
+pub async fn restore_pid_file(host: &dyn Host, pid_file: &str, pid: i32) {
+    tracing::warn!(
+        pid_file,
+        pid,
+        "a brick runs without its pid file, which is written again. If its socket is gone too, it answers no command until its restart"
+    );
+    let written = async {
+        host.make_dirs(folder_of(pid_file)).await?;
+        host.write(pid_file, format!("{pid}\n").as_bytes()).await
+    };
+    if let Err(error) = written.await {
+        tracing::error!(pid_file, pid, %error, "a brick may get a second process");
+    }
+}
+
+/// [`Host::brick_processes`] for a daemon with this working directory.
+pub(super) async fn find_brick_processes(work: &str) -> Vec<Process> {
+    let work = work.to_owned();
+    search(move || brick_processes(&work)).await
+}
+
+async fn search<T: Send + 'static>(find: impl FnOnce() -> Vec<T> + Send + 'static) -> Vec<T> {
+    timeout(SEARCH_TIMEOUT, blocking(find)).await.unwrap_or_else(|_| {
+        tracing::warn!(
             "a process does not show its arguments, so bricks without pid files are not looked for"
         );
-    };
-    for (pid_file, pid) in found {
-        tracing::warn!(
-            pid_file,
-            pid,
-            "a brick runs without its pid file, which is written again. If its socket is gone too, it answers no command until its restart"
-        );
-        let written = async {
-            host.make_dirs(folder_of(&pid_file)).await?;
-            host.write(&pid_file, format!("{pid}\n").as_bytes()).await
-        };
-        if let Err(error) = written.await {
-            tracing::error!(pid_file, pid, %error, "a brick may get a second process");
-        }
-    }
+        Vec::new()
+    })
 }
 
 fn folder_of(file: &str) -> &str {
     file.rsplit_once('/').map_or(file, |(folder, _)| folder)
 }
 
-/// The paths of the files, with the numbers that belong in them.
-fn lost(run: &str) -> Vec<(String, i32)> {
+/// Root's processes of bricks that see the same `folder` as this one.
+fn brick_processes(folder: &str) -> Vec<Process> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
     let is_brick =
         |pid: &i32| fs::read(format!("/proc/{pid}/comm")).is_ok_and(|it| it == b"glusterfsd\n");
+    let found = pids.filter(is_brick).filter_map(|pid| look(pid).ok()?);
+    found.filter(|it| it.has("--brick-port") && sees_same_folder(it.pid, folder)).collect()
+}
+
+/// The paths of the files, with the numbers that belong in them.
+fn lost(run: &str) -> Vec<(String, i32)> {
     let lost_file = |process: Process| {
         let file = process.option("-p").filter(|it| Path::new(it).starts_with(run))?;
-        let is_lost = process.has("--brick-port")
-            && !process.has("--brick-mux")
+        let is_lost = !process.has("--brick-mux")
             && file.ends_with(".pid")
             && !file.contains("/../")
-            && sees_same_folder(process.pid, folder_of(run))
             && fs::symlink_metadata(file).is_err()
             && !is_named_in(folder_of(file), process.pid);
         is_lost.then(|| (file.to_owned(), process.pid))
     };
-    pids.filter(is_brick).filter_map(|pid| look(pid).ok()?).filter_map(lost_file).collect()
+    brick_processes(folder_of(run)).into_iter().filter_map(lost_file).collect()
 }
 
 /// A pid file has another name once its node has one.

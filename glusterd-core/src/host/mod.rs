@@ -64,7 +64,7 @@ pub use heal_index::FragmentVersions;
 pub use hooks::{
     EVENTS as HOOK_EVENTS, GSYNC_CREATE, HookQueue, HookRun, NODE_ARGUMENT, Phase, has_scripts,
 };
-pub use lost_pid_files::restore_pid_files;
+pub use lost_pid_files::{restore_pid_file, restore_pid_files};
 pub use mount_broker::MountBroker;
 pub use mount_table::PlaceOnDevice;
 pub use own_task::in_own_task;
@@ -229,6 +229,8 @@ pub trait Host: BrickFiles + fmt::Debug + Send + Sync + 'static {
     /// Waits until no such program of the group is left, `bound` at most. `true`: none is.
     async fn group_ended(&self, group: &ProcessRef, bound: Duration) -> bool;
 
+    /// The processes of bricks that have this daemon's working directory before them; none if they are not found within seconds.
+    async fn brick_processes(&self) -> Vec<Process>;
     /// Whether the process holds `path` open: tells which process carries an attached brick.
     async fn holds_open(&self, pid: i32, path: &str) -> bool;
     /// The longest path that the process holds open and that the pid file is named after: the brick that was attached under it.

@@ -210,6 +210,10 @@ impl Host for RealHost {
         process_group::ended(group, bound).await
     }
 
+    async fn brick_processes(&self) -> Vec<Process> {
+        super::lost_pid_files::find_brick_processes(&self.dirs().work).await
+    }
+
     async fn holds_open(&self, pid: i32, path: &str) -> bool {
         let path = path.to_owned();
         blocking(move || process::holds_open(pid, &path)).await

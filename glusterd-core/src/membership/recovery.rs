@@ -61,7 +61,7 @@ async fn of_processes(host: &dyn Host) -> BTreeSet<NodeId> {
             }
             let Some(process) = host.process_of(&pid_file).await else { continue };
             let told = process.args.iter().find_map(|arg| arg.strip_prefix(TOLD));
-            found.extend(told.filter(|_| process.has(&pid_file)).and_then(NodeId::parse));
+            found.extend(told.filter(|_| process.has_pid_file(&pid_file)).and_then(NodeId::parse));
         }
     }
     found

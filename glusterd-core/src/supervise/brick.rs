@@ -147,9 +147,8 @@ fn with_parent_id(view: &View, volume: &Volume, path: &str) -> Vec<String> {
 ///
 /// Under another name of its node it had another pid file, beside this one.
 pub fn is_adoptable(process: &Process, pid_file: &str, path: &str, holds_open: bool) -> bool {
-    let folder = |file: &str| file.rsplit_once('/').map(|(folder, _)| folder.to_owned());
-    let is_beside = process.option("-p").is_some_and(|own| folder(own) == folder(pid_file));
-    let launched_for_it = is_beside && process.option("--brick-name") == Some(path);
+    let launched_for_it =
+        process.has_pid_file_beside(pid_file) && process.option("--brick-name") == Some(path);
     match process.has("--brick-mux") {
         // The brick it was launched for may have been detached since.
         true => holds_open,

@@ -165,9 +165,14 @@ impl Supervisor {
     /// The process that runs this brick already, from before this daemon started.
     async fn running_brick(&self, volume: &Volume, brick: &Brick) -> Option<Running> {
         let pid_file = self.host.dirs().brick_pid_file(volume, brick);
+        // Later a process may lack its pid file because it starts or ends.
+        self.unnamed_processes().await;
         let process = match self.process_of_brick(&pid_file, brick).await {
             Some(process) => process,
-            None => self.process_of_former_name(volume, brick, &pid_file).await?,
+            None => match self.process_of_former_name(volume, brick, &pid_file).await {
+                Some(process) => process,
+                None => self.process_without_pid_file(brick, &pid_file).await?,
+            },
         };
         let running = brick::adopted(&process)?;
         tracing::info!(path = brick.path, pid = running.pid, "discovered already-running brick");

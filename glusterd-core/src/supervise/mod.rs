@@ -62,6 +62,7 @@ mod supervisor;
 mod swapped;
 mod turns;
 mod unanswered_stops;
+mod unnamed;
 mod volume_notes;
 
 pub use barrier::BarrierError;

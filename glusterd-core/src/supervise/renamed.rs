@@ -27,7 +27,7 @@ impl Supervisor {
     }
 
     /// Below a symbolic link the process shows where the brick really lies, which the files of stock's daemon do not say.
-    async fn has_open(&self, process: &Process, brick: &Brick) -> bool {
+    pub(super) async fn has_open(&self, process: &Process, brick: &Brick) -> bool {
         let holds = async |path: &str| self.host.holds_open(process.pid, path).await;
         if holds(&brick.path).await || holds(brick.place()).await {
             return true;

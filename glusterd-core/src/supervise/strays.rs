@@ -174,7 +174,7 @@ impl Supervisor {
         false
     }
 
-    async fn pid_files_of_snapshots(&self) -> Vec<String> {
+    pub(super) async fn pid_files_of_snapshots(&self) -> Vec<String> {
         let (run, mut found) = (format!("{}/snaps", self.host.dirs().run), Vec::new());
         for name in self.host.list(&run).await.unwrap_or_default() {
             // Folders of other names are mounts, whose disks may hang.
@@ -196,9 +196,13 @@ impl Supervisor {
         pid_file: &str,
         path: Option<&str>,
     ) -> Result<(), String> {
-        let running = self.host.process_of(pid_file).await.as_ref().and_then(adopted);
+        let process = self.host.process_of(pid_file).await;
+        let running = process.as_ref().and_then(adopted);
         let Some(shared) = running.filter(|it| it.is_multiplexing) else {
-            return self.end_by_pid_file(pid_file, pid_file).await;
+            // It may have been started with another run directory.
+            let own = process.as_ref().filter(|it| it.has_pid_file(pid_file));
+            let marker = own.and_then(|it| it.option("-p")).unwrap_or(pid_file);
+            return self.end_by_pid_file(pid_file, marker).await;
         };
         match path {
             Some(path) => {
@@ -217,7 +221,7 @@ impl Supervisor {
 
     /// The path of the brick that the process runs under this pid file. A shared one is told only that of its first brick.
     async fn path_of(&self, process: &Process, pid_file: &str) -> Option<String> {
-        if process.has(pid_file) {
+        if process.has_pid_file(pid_file) {
             // The daemons of a volume have this option too, with a name that is no path.
             process.option("--brick-name").filter(|it| it.starts_with('/')).map(str::to_owned)
         } else if process.has("--brick-mux") {

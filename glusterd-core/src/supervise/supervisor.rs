@@ -15,7 +15,7 @@ use super::serving::{Failure, Serving};
 use super::shd::{ShdRecord, ShdRestarts};
 use super::signers::SignerRecord;
 use super::turns::Turns;
-use crate::host::Host;
+use crate::host::{Host, Process};
 use crate::model::{Volume, VolumeName};
 use crate::rpc::Dict;
 use crate::rpc::brick::{BrickAnswer, BrickProc};
@@ -91,6 +91,10 @@ pub struct Supervisor {
     strays_ended: AtomicBool,
     /// The pid files that were there before this daemon started a brick, each with the name of its folder.
     pub(super) first_pid_files: tokio::sync::OnceCell<Vec<(String, String)>>,
+    /// The processes of bricks that no pid file named then.
+    pub(super) first_unnamed: tokio::sync::OnceCell<Vec<Process>>,
+    /// The paths of their bricks that have got a pid file since. One that lacks it again was stopped.
+    pub(super) named_again: Mutex<BTreeSet<String>>,
     pub(super) first_quorum: FirstQuorum,
     pub(super) signers: Mutex<HashMap<Running, SignerRecord>>,
     pub(super) disk_reads: DiskReads,
@@ -144,6 +148,8 @@ impl Supervisor {
             counters: tokio::sync::Mutex::default(),
             strays_ended: AtomicBool::new(false),
             first_pid_files: Default::default(),
+            first_unnamed: Default::default(),
+            named_again: Mutex::default(),
             first_quorum: FirstQuorum::default(),
             signers: Mutex::default(),
             disk_reads: DiskReads::default(),

@@ -2,7 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use super::field::{Backend, Field, Plan, SETTLE};
+use super::former_bricks::must;
 use super::sandbox::{Done, Kind, Sandbox, assert_within};
+use super::writer::Writer;
 
 /// Command lines that end at once: same exit status, same first line on either stream.
 const ENDING: &[&str] = &[
@@ -294,4 +297,65 @@ open('$s.asked', 'w')\" > /dev/null 2>&1 &
     assert_eq!(written.exit, 0, "{written:?}");
     node.must("volume stop v");
     assert_eq!(bricks(), "");
+}
+
+/// The pid files of the bricks `v` and `w` on node1 are out of sight after each of `changes`, or have another spelling.
+fn check_bricks_are_found(is_multiplexed: &str, changes: &[&str]) {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, &format!("volume set all cluster.brick-multiplex {is_multiplexed}"));
+    for name in ["v", "w"] {
+        field.must(1, &format!("volume create {name} node{{1,2,3}}:/srv/b/{name} force"));
+        field.must(1, &format!("volume start {name}"));
+    }
+    field.mount("v");
+    let (node, writer) = (field.node(1), Writer::begin(&field.client));
+    let bricks = || node.sh("pgrep -x glusterfsd").out;
+    let first = bricks();
+    for change in changes {
+        field.kill(1);
+        must(node, change);
+        field.start(1);
+        for name in ["v", "w"] {
+            let start = format!("volume start {name} force");
+            field.until(&start, SETTLE, |field| field.gluster(1, &start).exit == 0);
+        }
+        assert_eq!(bricks(), first, "{change}");
+    }
+    field.must(1, "volume stop w");
+    field.must(1, "volume start w");
+    writer.end(&field.client);
+    must(&field.client, "umount /mnt/m && mount -t glusterfs node1:/w /mnt/m");
+    must(&field.client, "for n in $(seq 30); do touch /mnt/m/$n || exit; done");
+    field.must(1, "volume stop v");
+    field.must(1, "volume stop w");
+    field.until("all bricks have ended", SETTLE, |_| bricks().is_empty());
+}
+
+fn with_run_directory(folder: &str) -> String {
+    let file = "/etc/glusterfs/glusterd.vol";
+    format!("sed -i '/run-directory/d; /^end-volume/i option run-directory {folder}' {file}")
+}
+
+#[test]
+fn bricks_get_no_second_process_with_another_run_directory() {
+    check_bricks_are_found(
+        "off",
+        &[&with_run_directory("/run/gluster/"), &with_run_directory("/run/other")],
+    );
+}
+
+#[test]
+fn multiplexed_bricks_without_pid_files_get_no_second_process() {
+    check_bricks_are_found("on", &["rm -r /run/gluster/vols", &with_run_directory("/run/other")]);
+}
+
+/// Stock's daemon would list the volume again.
+#[test]
+fn a_deleted_volume_leaves_files_that_lie_on_another_file_system() {
+    let node = Sandbox::new(Kind::Ours);
+    must(&node, "mkdir -p /var/lib/glusterd/vols && mount -t tmpfs none /var/lib/glusterd/vols");
+    node.start();
+    node.must("volume create v node1:/srv/b/v force");
+    node.must("volume delete v");
+    node.until("its files are gone", SETTLE, |it| !it.path("/var/lib/glusterd/vols/v").exists());
 }
