@@ -4,7 +4,7 @@
 
 use crate::model::{Brick, Refusal, Status, Volume, daemon_port};
 use crate::ops::{ContactHost, ContactPort, PlanContext};
-use crate::options::has_client_quorum;
+use crate::options::takes_writes;
 use std::collections::BTreeSet;
 
 /// The first name of each member that is away.
@@ -66,13 +66,11 @@ pub(super) async fn first_with_daemon<'h>(
 /// Enough bricks of a set to take writes are on machines that answer without their daemon, and have not heard of the stop.
 pub async fn refuse_unstopped_sets(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
     let is_away = |brick: &Brick| !cx.view.alive.contains(&brick.node);
-    let takes_writes = |set: &[Brick], runs: &dyn Fn(&Brick) -> bool| {
-        has_client_quorum(&volume.layout, &volume.options, &Vec::from_iter(set.iter().map(runs)))
-    };
-    let sets = volume.bricks.chunks(volume.layout.leaf()).filter(|set| takes_writes(set, &is_away));
+    let sets =
+        volume.bricks.chunks(volume.layout.leaf()).filter(|set| takes_writes(volume, set, is_away));
     let up = that_answer(cx, hosts_of_away(cx, sets.clone().flatten())).await;
     let may_run = |brick: &Brick| up.contains(&brick.host);
-    let mut unstopped = sets.filter(|set| takes_writes(set, &may_run)).flatten();
+    let mut unstopped = sets.filter(|set| takes_writes(volume, set, may_run)).flatten();
     let Some(brick) = unstopped.find(|it| may_run(it)) else { return Ok(()) };
     Err(Refusal::staged(format!(
         "{0} is up and its glusterd is away, so the brick {1} may still run and take writes, which would be lost. Bring glusterd back \

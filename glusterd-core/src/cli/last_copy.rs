@@ -12,7 +12,7 @@ use crate::ops::{
     ContactPort, FindMounts, FindUnhealed, GetFragmentVersions, GetStatus, NodeError, PlanContext,
     Responses,
 };
-use crate::options::has_client_quorum;
+use crate::options::{has_client_quorum, takes_writes};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use uuid::Uuid;
@@ -230,14 +230,11 @@ pub async fn refuse_quorum_of_fewer(
         return Ok(());
     }
     let runs = |brick: &Brick| status.is_online(brick) == Some(true);
-    let has_quorum = |of: &Volume, set: &[Brick]| {
-        has_client_quorum(&of.layout, &of.options, &Vec::from_iter(set.iter().map(runs)))
-    };
     let name = &volume.name;
     for (now, then) in
         volume.bricks.chunks(volume.layout.leaf()).zip(after.bricks.chunks(after.layout.leaf()))
     {
-        let loses = has_quorum(volume, now) && !has_quorum(after, then);
+        let loses = takes_writes(volume, now, runs) && !takes_writes(after, then, runs);
         let Some(brick) = now.iter().find(|brick| loses && runs(brick)) else { continue };
         if has_mounts(cx, volume, brick).await {
             return Err(Refusal::staged(format!(

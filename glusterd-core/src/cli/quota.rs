@@ -7,9 +7,10 @@
 //! Facts: glusterd-quota.c:490-1380, 1597-1760, 2027-2190; glusterd-utils.c:12700-12830 (v10.3).
 
 use super::common::{self, CommandArgs, PoolStatus, STAGING, all_done, done_here, some_holders};
+use super::flush::flush_on;
 use crate::model::{Brick, LimitKind, QUOTA_LIMITS_MAX, QuotaLimit, ROOT_GFID, Refusal, Volume};
 use crate::ops::{Access, ChangeQuota, Commit, Operation, PlanContext, QuotaStep};
-use crate::options::{self, OptionMap, has_client_quorum, number};
+use crate::options::{self, OptionMap, number, takes_writes};
 use crate::rpc::Dict;
 use async_trait::async_trait;
 use uuid::Uuid;
@@ -281,10 +282,9 @@ async fn refuse_unreached_set(
     let status =
         PoolStatus::ask(cx, some_holders(cx.view, volume)?, volume.name.as_str(), false).await?;
     let runs = |brick: &Brick| status.is_online(brick) == Some(true);
-    let takes_writes = |set: &[Brick]| {
-        has_client_quorum(&volume.layout, &volume.options, &Vec::from_iter(set.iter().map(runs)))
-    };
-    match sets.find(|set| !takes_writes(set)).and_then(|set| set.iter().find(|brick| !runs(brick)))
+    match sets
+        .find(|set| !takes_writes(volume, set, runs))
+        .and_then(|set| set.iter().find(|brick| !runs(brick)))
     {
         None => Ok(()),
         Some(brick) => Err(Refusal::staged(format!(

@@ -3,8 +3,7 @@
 //! The brick is emptied next, and stock's daemon does not look. The command is also the way to give such files up, and the way to stop a brick
 //! whose disk has failed. So only harm that was found counts, and the command goes on when it is given again (decision 0153).
 
-use super::common::PoolStatus;
-use super::common::{PRE_VALIDATION, blamed};
+use super::common::{PRE_VALIDATION, PoolStatus, blamed};
 use super::corrupted_files::find_last_intact;
 use super::last_copy::{find_lost_quorum, find_needed_fragment, set_of, status_of_sets};
 use super::missing_mounts::await_mounts_at_sets;

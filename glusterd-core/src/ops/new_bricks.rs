@@ -4,7 +4,7 @@
 //! Pure.
 
 use crate::model::{Brick, Volume};
-use crate::options::has_client_quorum;
+use crate::options::takes_writes;
 use std::collections::BTreeSet;
 
 /// The bricks without which a command has not succeeded.
@@ -64,13 +64,8 @@ impl JoiningBricks {
         let leaf = self.volume.layout.leaf();
         let numbers: BTreeSet<usize> = self.positions.iter().map(|at| at / leaf).collect();
         let sets = numbers.iter().filter_map(|at| self.volume.bricks.chunks(leaf).nth(*at));
-        let (writable, unwritable): (Vec<_>, Vec<_>) = sets.partition(|set| {
-            has_client_quorum(
-                &self.volume.layout,
-                &self.volume.options,
-                &Vec::from_iter(set.iter().map(&may_run)),
-            )
-        });
+        let (writable, unwritable): (Vec<_>, Vec<_>) =
+            sets.partition(|set| takes_writes(&self.volume, set, &may_run));
         let are_whole_sets = numbers.len() * leaf == self.positions.len();
         (are_whole_sets && !unwritable.is_empty())
             .then(|| writable.into_iter().flatten().filter(|brick| may_run(brick)).collect())

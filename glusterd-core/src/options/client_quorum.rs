@@ -3,7 +3,12 @@
 //! Facts: xlators/cluster/afr/src/afr.c, afr-transaction.c, xlators/cluster/ec/src/ec-common.h (v10.3).
 
 use super::number::unsigned32;
-use crate::model::{Kind, Layout, OptionList};
+use crate::model::{Brick, Kind, Layout, OptionList, Volume};
+
+/// Whether clients write to this set of the volume while those of its bricks are up for which `runs` holds.
+pub fn takes_writes(volume: &Volume, set: &[Brick], runs: impl Fn(&Brick) -> bool) -> bool {
+    has_client_quorum(&volume.layout, &volume.options, &Vec::from_iter(set.iter().map(runs)))
+}
 
 /// `up`: for each brick of one set, in their order, whether it runs. `options`: those of the volume. A thin arbiter does not count:
 /// clients need this quorum besides its word.
