@@ -18,6 +18,7 @@ mod create;
 mod delete;
 mod detach;
 mod exports;
+mod flush;
 mod folder_attributes;
 mod former_bricks;
 mod ganesha;

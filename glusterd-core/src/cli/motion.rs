@@ -5,6 +5,7 @@
 
 use super::bricks::PlacedBrick;
 use super::common::{PRE_VALIDATION, all_done, done_here, holders, shown_host, unanswered};
+use super::flush::flush_on;
 use super::graphs::facts;
 use super::set::question;
 use crate::health::DisconnectedMount;
@@ -23,6 +24,8 @@ use tokio::time::Instant;
 const MOVES_SAFELY: u32 = 30_600;
 /// A rebalance process that moves only small files has ended by then.
 const TASK_END_TIME: Duration = Duration::from_secs(10);
+/// A brick's root, and the index by which the self-heal daemon finds it.
+const BLAME_FOLDERS: [&str; 2] = ["", "/.glusterfs/indices/xattrop"];
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Marks new bricks before they are committed: a started volume's nodes launch them as soon as they see them,
@@ -82,7 +85,7 @@ pub fn blame_request(
     Ok(BlameEmpty { volume, volfile, ids, has_thin_arbiter, replaced })
 }
 
-/// The mount says success if any set does, and sets without the new brick always do. So the roots of the other copies are looked at.
+/// The mount says success if any set does, and sets without the new brick always do. So the roots of the other copies are looked at, and flushed.
 async fn refuse_unblamed(
     cx: &PlanContext<'_>,
     after: &Volume,
@@ -117,7 +120,12 @@ async fn refuse_unblamed(
             return Ok(());
         }
         let is_noted = |brick: &&Brick| noted.iter().any(|ids| ids.contains(&brick.id));
-        new.iter().all(is_noted).then_some(()).ok_or_else(|| Refusal::staged(NOT_BLAMED))
+        if !new.iter().all(is_noted) {
+            return Err(Refusal::staged(NOT_BLAMED));
+        }
+        let read = copies.zip(&roots).filter(|(_, (_, root))| root.is_ok());
+        flush_on(cx, &Vec::from_iter(read.map(|(copy, _)| copy)), &BLAME_FOLDERS).await;
+        Ok(())
     };
     let sets = after.bricks.chunks(after.layout.leaf()).map(check);
     futures_util::future::join_all(sets).await.into_iter().collect()

@@ -195,6 +195,8 @@ impl QuotaCommand {
         }
         // A limit that there is can be raised during an outage too.
         done_here(cx, self.step(step)).await?;
+        let reached = volume.bricks.iter().filter(|brick| cx.view.alive.contains(&brick.node));
+        flush_on(cx, &Vec::from_iter(reached), &[&format!("/{path}")]).await;
         if is_root {
             refuse_unreached_set(cx, volume, "The other bricks have the change").await?;
         }

@@ -51,11 +51,14 @@ pub trait BrickFiles {
     /// Of a folder with the volume's mark.
     async fn brick_root(&self, path: &str, volume_id: Uuid) -> io::Result<BrickRoot>;
 
-    /// Gives them to a folder with the volume's mark, and returns its former ones.
+    /// Gives them to a folder with the volume's mark, flushed, and returns its former ones.
     async fn replace_root(
         &self,
         path: &str,
         volume_id: Uuid,
         to: &RootAttributes,
     ) -> io::Result<RootAttributes>;
+
+    /// Returns when the attributes and the names of a folder are on its disk. A link at the end of the path is not followed.
+    async fn flush_folder(&self, path: &str) -> io::Result<()>;
 }

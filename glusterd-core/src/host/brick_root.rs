@@ -68,7 +68,7 @@ pub(super) fn replace(
     let folder = open_marked(path, volume_id)?;
     let former = attributes_of(&folder)?;
     if former != *wanted
-        && let Err(error) = set(&folder, wanted)
+        && let Err(error) = set(&folder, wanted).and_then(|()| flush_open(&folder))
     {
         let _the_first_error_is_told = set(&folder, &former);
         return Err(error);
@@ -76,9 +76,25 @@ pub(super) fn replace(
     Ok(former)
 }
 
-fn open_marked(path: &str, volume_id: Uuid) -> io::Result<OwnedFd> {
+pub(super) fn flush(path: &str) -> io::Result<()> {
+    flush_open(&open(path)?)
+}
+
+/// Some file systems do not flush folders, and bricks have to work on them too.
+fn flush_open(folder: &OwnedFd) -> io::Result<()> {
+    match fs::fsync(folder) {
+        Err(Errno::INVAL | Errno::NOTSUP) => Ok(()),
+        flushed => Ok(flushed?),
+    }
+}
+
+fn open(path: &str) -> io::Result<OwnedFd> {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let folder = fs::open(path, flags, Mode::empty())?;
+    Ok(fs::open(path, flags, Mode::empty())?)
+}
+
+fn open_marked(path: &str, volume_id: Uuid) -> io::Result<OwnedFd> {
+    let folder = open(path)?;
     match value(&folder, VOLUME_ID)? == volume_id.as_bytes() {
         true => Ok(folder),
         false => Err(io::Error::other("it has the mark of another volume")),

@@ -86,4 +86,9 @@ impl BrickFiles for RealHost {
         let (path, wanted) = (at.to_owned(), to.clone());
         blocking(move || brick_root::replace(&path, id, &wanted)).await
     }
+
+    async fn flush_folder(&self, path: &str) -> io::Result<()> {
+        let path = path.to_owned();
+        blocking(move || brick_root::flush(&path)).await
+    }
 }

@@ -30,7 +30,11 @@ pub const NOT_BLAMED: &str = "The other copies cannot be told that the new brick
 impl LocalNode {
     pub(super) async fn mark_empty(&self, paths: &[String]) -> Result<(), Refusal> {
         for path in paths {
-            self.host.set_xattr(path, DIRTY, &ENTRY_DIRTY).await.map_err(|error| {
+            let marked = async {
+                self.host.set_xattr(path, DIRTY, &ENTRY_DIRTY).await?;
+                self.host.flush_folder(path).await
+            };
+            marked.await.map_err(|error| {
                 let why = crate::host::reason(&error);
                 Refusal::staged(format!("Failed to set {DIRTY} on brick {path}, reason: {why}"))
             })?;

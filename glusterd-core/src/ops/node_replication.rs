@@ -159,7 +159,7 @@ async fn reset_times(host: &dyn Host, path: &str, attribute: &str) -> std::io::R
     // Nobody may have set it yet.
     let removed = host.remove_xattr(path, &format!("{attribute}.entry_stime")).await;
     match removed.map_err(|error| (error.raw_os_error(), error)) {
-        Err((Some(nix::libc::ENODATA), _)) | Ok(()) => Ok(()),
+        Err((Some(nix::libc::ENODATA), _)) | Ok(()) => host.flush_folder(path).await,
         Err((_, error)) => Err(error),
     }
 }

@@ -4,6 +4,7 @@ use super::node::LocalNode;
 use super::request::{GetBrickRoot, SetRootAttributes};
 use crate::host::{BrickRoot, in_own_task, reason};
 use crate::model::Refusal;
+use std::io::ErrorKind;
 use uuid::Uuid;
 
 impl LocalNode {
@@ -12,6 +13,20 @@ impl LocalNode {
     pub(super) async fn brick_root(&self, asked: &GetBrickRoot) -> Result<BrickRoot, Refusal> {
         let root = self.host.brick_root(&asked.path, asked.volume_id).await;
         root.map_err(|error| Refusal::staged(reason(&error)))
+    }
+
+    /// # Errors
+    /// The first folder that is there, and cannot be flushed.
+    pub(super) async fn flush_folders(&self, paths: &[String]) -> Result<(), Refusal> {
+        for path in paths {
+            match self.host.flush_folder(path).await {
+                Err(error) if error.kind() != ErrorKind::NotFound => {
+                    return Err(Refusal::staged(reason(&error)));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     /// # Errors

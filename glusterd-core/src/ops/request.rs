@@ -200,6 +200,8 @@ requests! {{
     } -> ();
     /// Mark these brick roots as copies that lack everything.
     MarkEmpty: MarkEmpty { paths: Vec<String>, } -> ();
+    /// Flush these folders of bricks, as far as they exist.
+    FlushFolders: FlushFolders { paths: Vec<String>, } -> ();
     /// What has the root of this brick that new bricks should have too? One without the mark of `volume_id` does not say.
     GetBrickRoot: GetBrickRoot { path: String, volume_id: Uuid, } -> BrickRoot;
     /// Give that to the root of this new brick, which has the mark.

@@ -71,6 +71,7 @@ impl LocalNode {
             NodeRequest::SuspendBrick(r) => response(r, self.suspend_brick(r).await),
             NodeRequest::ResumeBrick(r) => response(r, self.resume_brick(r).await),
             NodeRequest::MarkEmpty(r) => response(r, self.mark_empty(&r.paths).await),
+            NodeRequest::FlushFolders(r) => response(r, self.flush_folders(&r.paths).await),
             NodeRequest::GetBrickRoot(r) => response(r, self.brick_root(r).await),
             NodeRequest::RestoreRoot(r) => done(self.restore_root(r.volume_id, &r.path)).await,
             NodeRequest::SetRootAttributes(r) => response(r, self.set_root_attributes(r).await),

@@ -42,6 +42,7 @@ pub(super) fn bounded(request: &NodeRequest, until: Instant) -> Instant {
         | NodeRequest::FindNeighbours(_)
         | NodeRequest::FindStranded(_)
         | NodeRequest::GetBrickRoot(_)
+        | NodeRequest::FlushFolders(_)
         | NodeRequest::FindRebalance(_)
         | NodeRequest::FindRebalancing(_)
         | NodeRequest::CheckEncryption(_)

@@ -315,6 +315,10 @@ impl BrickFiles for MortalHost {
         self.host.brick_root(path, volume_id).await
     }
 
+    async fn flush_folder(&self, path: &str) -> io::Result<()> {
+        self.host.flush_folder(path).await
+    }
+
     async fn replace_root(
         &self,
         path: &str,

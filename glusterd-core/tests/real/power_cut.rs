@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::dice::{Random, setting};
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::former_bricks::must;
 
 const NODES: [usize; 3] = [1, 2, 3];
 /// Commands are answered up to so many milliseconds before a cut.
@@ -26,6 +27,20 @@ const CUT: &str = "for disk in lib bricks; do xfs_io -x -c shutdown /mnt/$disk; 
 const MOUNT_AGAIN: &str = "set -e; umount /var/lib/glusterd; umount /srv/b; for disk in lib bricks; do \
     umount /mnt/$disk; mount -o loop /srv/$disk.img /mnt/$disk; done; \
     mount --bind /mnt/lib /var/lib/glusterd; mount --bind /mnt/bricks /srv/b; rm -rf /run/gluster/*";
+
+fn on_own_disks(plan: Plan) -> Field {
+    let field = Field::new(plan);
+    NODES.iter().for_each(|node| must(field.node(*node), MAKE));
+    field.each(&NODES, |node| field.start(node));
+    field
+}
+
+/// Afterwards the disks are mounted again, and no daemon runs.
+fn cut_everywhere(field: &Field) {
+    field.each(&NODES, |node| must(field.node(node), CUT));
+    field.each(&NODES, |node| field.cut_power(node));
+    field.each(&NODES, |node| must(field.node(node), MOUNT_AGAIN));
+}
 
 /// What was answered.
 #[derive(Debug, Default)]
@@ -97,27 +112,71 @@ fn power_cuts_lose_nothing_that_was_answered() {
     let cuts = setting("POWER_CUTS", 5);
     let mut random = Random(setting("POWER_SEED", 1));
     let limit = Duration::from_secs(900 + cuts * 120);
-    let field = Field::new(Plan { limit, ..Plan::of(Backend::Local, 3) });
-    for node in NODES {
-        let made = field.node(node).sh(MAKE);
-        assert_eq!(made.exit, 0, "{made:?}");
-    }
-    field.each(&NODES, |node| field.start(node));
+    let field = on_own_disks(Plan { limit, ..Plan::of(Backend::Local, 3) });
     let mut answered = Answered::default();
     for cut in 0..cuts {
         let command = answered.act(&field, cut);
         let delay = random.below(DELAY_MAX_MS);
         std::thread::sleep(Duration::from_millis(delay));
         let after = format!("cut {cut}, {delay} ms after {command}");
-        field.each(&NODES, |node| assert_eq!(field.node(node).sh(CUT).exit, 0, "{after}"));
-        field.each(&NODES, |node| field.cut_power(node));
-        field.each(&NODES, |node| {
-            let mounted = field.node(node).sh(MOUNT_AGAIN);
-            assert_eq!(mounted.exit, 0, "{after}: {mounted:?}");
-        });
+        cut_everywhere(&field);
         field.each(&NODES, |node| field.start(node));
         field.await_other_service();
         answered.check(&field, &after);
         println!("{after}: all is there");
     }
+}
+
+/// A started volume whose files are on the disks, and that nobody mounts. `script` makes the files.
+fn with_files(bricks: &str, script: &str) -> Field {
+    let field = on_own_disks(Plan::of(Backend::Local, 3));
+    field.form_pool(3);
+    field.must(1, &format!("volume create v {bricks} force"));
+    field.must(1, "volume start v");
+    field.mount("v");
+    must(&field.client, &format!("set -e; (cd /mnt/m; {script}); umount /mnt/m"));
+    field.each(&NODES, |node| must(field.node(node), "sync -f /srv/b"));
+    field
+}
+
+/// The new brick would count as a whole copy, with nothing to heal.
+#[test]
+fn a_new_copy_is_healed_after_a_power_cut() {
+    let field = with_files("replica 3 node{1,2,3}:/srv/b/v", "mkdir d; echo old > d/f");
+    field.must(1, "volume set v cluster.self-heal-daemon off");
+    field.must(1, "volume replace-brick v node3:/srv/b/v node3:/srv/b/new commit force");
+    cut_everywhere(&field);
+    for node in [1, 2] {
+        must(
+            field.node(node),
+            "getfattr -n trusted.afr.v-client-2 -e hex /srv/b/v | grep '=0x.*[1-9]'",
+        );
+    }
+    field.each(&NODES, |node| field.start(node));
+    field.until("healing is on", SETTLE, |it| {
+        it.gluster(1, "volume set v cluster.self-heal-daemon on").exit == 0
+    });
+    field.until("the new brick has the file", SETTLE, |it| {
+        let _not_up_yet = it.gluster(1, "volume heal v");
+        it.node(3).sh("cat /srv/b/new/d/f").out == "old\n"
+    });
+}
+
+/// The volume is stopped, so that no brick's start flushes anything.
+#[test]
+fn a_new_set_has_the_owner_of_the_volumes_root_after_a_power_cut() {
+    let field = with_files("node{1,2}:/srv/b/v", "chown 7:8 .; chmod 750 .");
+    field.must(1, "volume stop v");
+    field.must(1, "volume add-brick v node3:/srv/b/v force");
+    cut_everywhere(&field);
+    assert_eq!(field.node(3).sh("stat -c '%u:%g %a' /srv/b/v").out, "7:8 750\n");
+}
+
+#[test]
+fn a_limit_of_quota_is_there_after_a_power_cut() {
+    let field = with_files("replica 3 node{1,2,3}:/srv/b/v", "mkdir d");
+    field.must(1, "volume quota v enable");
+    field.must(1, "volume quota v limit-usage /d 1MB");
+    cut_everywhere(&field);
+    field.each(&NODES, |node| must(field.node(node), "getfattr -m - /srv/b/v/d | grep limit-set"));
 }

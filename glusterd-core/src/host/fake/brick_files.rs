@@ -68,4 +68,8 @@ impl BrickFiles for FakeHost {
     ) -> io::Result<RootAttributes> {
         Ok(RootAttributes::default())
     }
+
+    async fn flush_folder(&self, _: &str) -> io::Result<()> {
+        Ok(())
+    }
 }
