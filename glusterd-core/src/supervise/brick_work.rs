@@ -1,4 +1,4 @@
-//! Acts on the moves of `brick`: adopts, attaches, spawns, stops; sees processes end.
+//! Acts on the moves of `brick`: adopts, spawns, stops; sees processes end.
 //!
 //! Every wait is bounded. A volume's moves run under its own lock, launches of all volumes share a
 //! small number of places. Volfiles are on disk before, and served while, a launcher is waited for.
@@ -6,7 +6,6 @@
 use super::brick::{self, Move};
 use super::launch::LaunchContext;
 use super::process_client::ProcessCall;
-use super::process_memory;
 use super::record::{BrickKey, BrickRecord, Running, State, bricks_of};
 use super::service::has_bitrot;
 use super::supervisor::Supervisor;
@@ -20,8 +19,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const TERMINATE_BOUND: Duration = Duration::from_secs(10);
-/// The process loads a graph before it answers.
-const ATTACH_BOUND: Duration = Duration::from_secs(30);
 
 impl Supervisor {
     /// Brings the bricks of one volume in line. Returns what failed.
@@ -109,6 +106,7 @@ impl Supervisor {
         brick: &Brick,
         key: &BrickKey,
     ) -> Result<(), String> {
+        self.want_attach(&brick.path, true);
         self.finish_stop(&brick.path).await?;
         let unmarked = self.check_mark(view, volume, brick).await?;
         let pid_file = self.host.dirs().brick_pid_file(volume, brick);
@@ -128,7 +126,7 @@ impl Supervisor {
                 // A folder in memory may be there in its place, which a forced start has marked.
                 self.mount_brick(view, volume, brick).await?;
                 self.make_folder(&self.host.dirs().bricks_run(volume)).await?;
-                let running = match self.attach_brick(view, volume, brick, &pid_file).await {
+                let running = match self.attach_brick(view, volume, brick, &pid_file).await? {
                     Some(running) => running,
                     None => self.spawn_brick(view, volume, brick, &pid_file).await?,
                 };
@@ -141,11 +139,8 @@ impl Supervisor {
         if let Err(err) = self.ports.enter(&brick.path, running.port) {
             tracing::warn!(path = brick.path, %err, "clients will not find a brick");
         }
-        if running.is_multiplexing
-            && let Err(error) =
-                process_memory::note(&*self.host, volume, &brick.path, running.pid).await
-        {
-            tracing::warn!(path = brick.path, %error, "the brick's process is not noted");
+        if running.is_multiplexing {
+            self.note_process(volume, brick, &running).await;
         }
         if let Some(why) = unmarked {
             tracing::error!(path = brick.path, why, "a brick runs, and could not be started again");
@@ -176,44 +171,6 @@ impl Supervisor {
         };
         let running = brick::adopted(&process)?;
         tracing::info!(path = brick.path, pid = running.pid, "discovered already-running brick");
-        Some(running)
-    }
-
-    /// Puts the brick into a process that runs others. `None`: it needs one of its own.
-    async fn attach_brick(
-        &self,
-        view: &View,
-        volume: &Volume,
-        brick: &Brick,
-        pid_file: &str,
-    ) -> Option<Running> {
-        if !brick::multiplexed(view) {
-            return None;
-        }
-        let unfit = process_memory::unfit_for(&*self.host, volume, &brick.path).await;
-        let warn =
-            |error: &_| tracing::warn!(path = brick.path, %error, "a brick shares no process");
-        let mut unfit = unfit.inspect_err(warn).ok()?;
-        let running = loop {
-            let (key, running) =
-                brick::companion(view, volume, &brick.path, &self.bricks.lock(), &unfit)?;
-            if !self.calls_former_name(view, &key).await {
-                break running;
-            }
-            unfit.insert(running.pid);
-        };
-        self.forget_reloads(volume, brick).await;
-        let volfile = self.host.dirs().brick_volfile(volume, brick);
-        let call = ProcessCall::new(BrickProc::ATTACH, &volfile, Dict::new(), ATTACH_BOUND);
-        if let Err(why) = self.call_until_up(&running, call).await {
-            tracing::warn!(path = brick.path, why, "attach failed, starting a process");
-            return None;
-        }
-        // What makes the brick look alive to tools that read pid files.
-        let text = format!("{}\n", running.pid);
-        if let Err(err) = self.host.write(pid_file, text.as_bytes()).await {
-            tracing::warn!(pid_file, %err, "an attached brick has no pid file");
-        }
         Some(running)
     }
 
@@ -268,6 +225,7 @@ impl Supervisor {
                 return outcome;
             }
         } else {
+            self.want_attach(&key.path, false);
             self.finish_stop(&key.path).await?;
             // Somebody may have started it by hand.
             self.end_unrecorded(view, key).await?;

@@ -9,6 +9,7 @@
 //! Facts: xlators/mgmt/glusterd/src/glusterd-utils.c:2077-2712, :6267-7070, glusterd-svc-mgmt.c,
 //! glusterd-shd-svc.c, glusterd-svc-helper.c (v10.3).
 
+mod attach;
 mod barrier;
 mod brick;
 mod brick_ends;

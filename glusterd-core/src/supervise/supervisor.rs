@@ -8,7 +8,9 @@ use super::newer_volumes::NewerVolumes;
 use super::ports::{EXPECTED_POLL, Ports};
 use super::process_client::{ProcessCall, ProcessClient};
 use super::rebalance::RebalanceRecord;
-use super::record::{BrickKey, BrickRecord, BrickRecords, Detach, Running, State, WatchedVolumes};
+use super::record::{
+    BrickKey, BrickRecord, BrickRecords, Detach, Running, State, UnansweredAttach, WatchedVolumes,
+};
 use super::replication::{MonitorRecord, SessionKey};
 use super::service::{SELF_HEAL, SERVICES, ServiceKey, ServiceKind, ServiceRecord, daemons_of};
 use super::serving::{Failure, Serving};
@@ -100,6 +102,8 @@ pub struct Supervisor {
     pub(super) disk_reads: DiskReads,
     /// The process and the pid file of each such brick, by its path.
     pub(super) unanswered_stops: Mutex<HashMap<String, (Running, String)>>,
+    /// By the brick's path.
+    pub(super) unanswered_attaches: Mutex<HashMap<String, UnansweredAttach>>,
     /// When the stop of a brick was refused with a warning.
     pub(super) warned_stops: Mutex<BTreeMap<BrickKey, tokio::time::Instant>>,
     /// The last time that a brick has left a shared process, by its pid.
@@ -154,6 +158,7 @@ impl Supervisor {
             signers: Mutex::default(),
             disk_reads: DiskReads::default(),
             unanswered_stops: Mutex::default(),
+            unanswered_attaches: Mutex::default(),
             warned_stops: Mutex::default(),
             detaches: Mutex::default(),
             mounting: Turns::default(),

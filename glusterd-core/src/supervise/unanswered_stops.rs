@@ -27,8 +27,9 @@ impl Supervisor {
     /// Asks for the stop again, if one of the brick at `path` is unanswered.
     ///
     /// # Errors
-    /// The process still does not answer.
+    /// The process still does not answer; or one has yet to answer the request to serve the brick.
     pub async fn finish_stop(&self, path: &str) -> Result<(), String> {
+        self.refuse_unanswered_attach(path)?;
         let unanswered = self.unanswered_stops.lock().get(path).cloned();
         let Some((process, pid_file)) = unanswered else { return Ok(()) };
         if !self.host.exited(&process.reference(), Some(Duration::ZERO)).await {

@@ -3,6 +3,7 @@
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::{must, refused};
 use super::forming::bricks;
+use super::unreadable::is_online;
 use super::writer::Writer;
 
 fn make(field: &Field, name: &str) {
@@ -142,4 +143,45 @@ fn bricks_come_back_whose_process_crashes_when_another_one_leaves_it() {
     });
     field.until("the brick is back", SETTLE, |_| is_online(3));
     assert!(!is_online(2));
+}
+
+/// How many processes of the node have the brick of that volume open.
+fn servers_of(field: &Field, node: usize, volume: &str) -> usize {
+    let open = format!(
+        "for pid in $(pgrep -x glusterfsd); do ls -l /proc/$pid/fd | grep -m1 /srv/b/{volume}; done"
+    );
+    field.node(node).sh(&open).out.lines().count()
+}
+
+/// The process takes the brick when it goes on, and nobody would know of that.
+#[test]
+fn a_brick_gets_no_second_process_while_a_shared_one_stalls() {
+    let field = multiplexed(&["v"]);
+    let stalled = [2, 3].map(|node| field.node(node).sh("pgrep -x glusterfsd").out);
+    let signal =
+        |node: usize, name| must(field.node(node), &format!("kill -{name} {}", stalled[node - 2]));
+    let volumes = [(2, "stays"), (3, "goes")];
+    for (node, volume) in volumes {
+        field.must(1, &format!("volume create {volume} node{node}:/srv/b/{volume} force"));
+        signal(node, "STOP");
+    }
+    field.each(&[2, 3], |node| {
+        let _fails = field.gluster(node, &format!("volume start {} force", volumes[node - 2].1));
+        let told = "grep -E 'attach failed|has not answered' /var/log/glusterfs/glusterd.log";
+        field.until("the wait is over", SETTLE, |it| it.node(node).sh(told).exit == 0);
+    });
+    let _fails = field.gluster(1, "volume stop goes force");
+    field.must(1, "volume create next node2:/srv/b/next force");
+    field.must(1, "volume start next");
+    assert_eq!([servers_of(&field, 2, "stays"), servers_of(&field, 2, "next")], [0, 1]);
+
+    [2, 3].into_iter().for_each(|node| signal(node, "CONT"));
+    field.until("the brick is adopted", SETTLE, |it| {
+        is_online(it.node(2), "stays node2:/srv/b/stays")
+    });
+    assert_eq!(servers_of(&field, 2, "stays"), 1);
+    field.until("the stopped brick has left", SETTLE, |it| {
+        let late = it.node(3).sh("grep 'late attach has ended' /var/log/glusterfs/glusterd.log");
+        late.exit == 0 && servers_of(it, 3, "goes") == 0
+    });
 }

@@ -1,0 +1,169 @@
+//! Puts a brick into a process that runs others.
+//!
+//! A process that stalls carries that out whenever it goes on. Until it has answered, the brick is neither started nor counted as stopped:
+//! it would run twice, and the two share no locks.
+
+use super::brick;
+use super::process_client::ProcessCall;
+use super::process_memory;
+use super::record::{BrickKey, Running, UnansweredAttach};
+use super::supervisor::Supervisor;
+use crate::model::{Brick, Volume};
+use crate::rpc::Dict;
+use crate::rpc::brick::BrickProc;
+use crate::store::View;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
+
+/// The process loads a graph before it answers.
+const ATTACH_BOUND: Duration = Duration::from_secs(30);
+/// Stands for no bound. The wait ends with the process.
+const LATE_BOUND: Duration = Duration::from_secs(365 * 24 * 3600);
+const LOOK_PAUSE: Duration = Duration::from_secs(1);
+const PID_FILE_BYTES_MAX: u64 = 64;
+
+fn unanswered(pid: i32) -> String {
+    format!(
+        "Process {pid} was asked to serve this brick too, and has not answered. The brick waits until that process goes on or has ended"
+    )
+}
+
+impl Supervisor {
+    /// `None`: the brick needs a process of its own.
+    ///
+    /// # Errors
+    /// The process has not answered in time.
+    pub(super) async fn attach_brick(
+        self: &Arc<Supervisor>,
+        view: &View,
+        volume: &Volume,
+        brick: &Brick,
+        pid_file: &str,
+    ) -> Result<Option<Running>, String> {
+        let Some(running) = self.process_to_share(view, volume, brick).await else {
+            return Ok(None);
+        };
+        self.forget_reloads(volume, brick).await;
+        let volfile = self.host.dirs().brick_volfile(volume, brick);
+        let call = ProcessCall::new(BrickProc::ATTACH, &volfile, Dict::new(), LATE_BOUND);
+        let (supervisor, process) = (self.clone(), running.clone());
+        let mut answer =
+            tokio::spawn(async move { supervisor.call_until_up(&process, call).await });
+        let in_time = timeout(ATTACH_BOUND, &mut answer).await;
+        if let Ok(Ok(Err(why))) = &in_time {
+            tracing::warn!(path = brick.path, why, "attach failed, starting a process");
+            return Ok(None);
+        }
+        // What makes the brick look alive to tools that read pid files. After a late answer the brick is adopted by it.
+        let text = format!("{}\n", running.pid);
+        if let Err(err) = self.host.write(pid_file, text.as_bytes()).await {
+            tracing::warn!(pid_file, %err, "an attached brick has no pid file");
+        }
+        if let Ok(answered) = in_time {
+            return answered.map(|_| Some(running)).map_err(|error| error.to_string());
+        }
+        self.note_process(volume, brick, &running).await;
+        if volume.snapshot.is_none() {
+            self.note_start(volume, brick, running.pid).await;
+        }
+        let (key, pid) = (BrickKey::new(&volume.name, &brick.path), running.pid);
+        self.unanswered_attaches
+            .lock()
+            .insert(key.path.clone(), UnansweredAttach { pid, is_unwanted: false });
+        tokio::spawn(self.clone().take_late_answer(key, running, pid_file.to_owned(), answer));
+        Err(unanswered(pid))
+    }
+
+    /// Notes what a shared process keeps of a brick that it has had.
+    pub(super) async fn note_process(&self, volume: &Volume, brick: &Brick, process: &Running) {
+        if let Err(error) =
+            process_memory::note(&*self.host, volume, &brick.path, process.pid).await
+        {
+            tracing::warn!(path = brick.path, %error, "the brick's process is not noted");
+        }
+    }
+
+    async fn process_to_share(
+        &self,
+        view: &View,
+        volume: &Volume,
+        brick: &Brick,
+    ) -> Option<Running> {
+        if !brick::multiplexed(view) {
+            return None;
+        }
+        let unfit = process_memory::unfit_for(&*self.host, volume, &brick.path).await;
+        let warn =
+            |error: &_| tracing::warn!(path = brick.path, %error, "a brick shares no process");
+        let mut unfit = unfit.inspect_err(warn).ok()?;
+        unfit.extend(self.unanswered_attaches.lock().values().map(|it| it.pid));
+        loop {
+            let (key, running) =
+                brick::companion(view, volume, &brick.path, &self.bricks.lock(), &unfit)?;
+            if !self.calls_former_name(view, &key).await {
+                return Some(running);
+            }
+            unfit.insert(running.pid);
+        }
+    }
+
+    /// Makes the brick's next try due, which finds it in the process or not. One that was to be stopped meanwhile is taken out first.
+    async fn take_late_answer(
+        self: Arc<Supervisor>,
+        key: BrickKey,
+        process: Running,
+        pid_file: String,
+        mut answer: JoinHandle<Result<(), String>>,
+    ) {
+        let is_attached = tokio::select! {
+            answered = &mut answer => matches!(answered, Ok(Ok(()))),
+            () = self.await_end(&pid_file) => false,
+        };
+        answer.abort();
+        tracing::info!(path = key.path, pid = process.pid, is_attached, "a late attach has ended");
+        let _turn = self.turns.take(&key.volume).await;
+        let is_unwanted =
+            self.unanswered_attaches.lock().get(&key.path).is_some_and(|it| it.is_unwanted);
+        if is_unwanted && is_attached {
+            if let Some(view) = self.serving.newest() {
+                self.reload_before_detach(&view, &process).await;
+            }
+            self.note_detach(&pid_file).await;
+            match self.terminate(&key.path, &process, false).await {
+                Ok(()) => self.unlink(&pid_file).await,
+                Err(why) => self.note_unanswered_stop(&key, &process, &pid_file, &why),
+            }
+        } else if !is_attached {
+            self.unlink(&pid_file).await;
+        }
+        self.unanswered_attaches.lock().remove(&key.path);
+        self.change_brick(&key, |record| {
+            if let Some(retry) = record.retry.as_mut().filter(|retry| !retry.is_suspended) {
+                retry.again = Instant::now();
+            }
+        });
+    }
+
+    /// A process that was killed keeps its socket, and is not reported as ended, while one of its threads waits for a disk.
+    async fn await_end(&self, pid_file: &str) {
+        let has_file = async || self.host.read(pid_file, PID_FILE_BYTES_MAX).await.is_ok();
+        while self.host.process_of(pid_file).await.is_some() || !has_file().await {
+            sleep(LOOK_PAUSE).await;
+        }
+    }
+
+    /// If a process has yet to answer whether it serves the brick at `path`, this says whether the brick stays when it has.
+    pub(super) fn want_attach(&self, path: &str, is_wanted: bool) {
+        if let Some(attach) = self.unanswered_attaches.lock().get_mut(path) {
+            attach.is_unwanted = !is_wanted;
+        }
+    }
+
+    /// # Errors
+    /// A process has yet to answer whether it serves the brick at `path`.
+    pub(super) fn refuse_unanswered_attach(&self, path: &str) -> Result<(), String> {
+        self.unanswered_attaches.lock().get(path).map_or(Ok(()), |it| Err(unanswered(it.pid)))
+    }
+}
