@@ -7,7 +7,7 @@ use super::former_files::{
 };
 use super::fs::{BrickFs, RealFs};
 use super::heal_index::blamed_copies;
-use super::mount_table::also_shown_below;
+use super::mount_table::{INFO_TABLE, also_shown_below, read_table};
 use crate::model::{SNAPSHOT_MOUNTS, is_in_snapshot_mounts};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -62,9 +62,9 @@ pub(super) fn refuse_snapshot_file_system(path: &str, place: &BrickPlace) -> Res
     if is_in_snapshot_mounts(path) {
         return Ok(());
     }
-    let info = std::fs::read("/proc/self/mountinfo")
-        .map_err(|error| format!("/proc/self/mountinfo cannot be read: {error}"))?;
-    match also_shown_below(&String::from_utf8_lossy(&info), &place.real_path, SNAPSHOT_MOUNTS) {
+    let info =
+        read_table(INFO_TABLE).map_err(|error| format!("{INFO_TABLE} cannot be read: {error}"))?;
+    match also_shown_below(&info, &place.real_path, SNAPSHOT_MOUNTS) {
         None => Ok(()),
         Some(mount) => Err(format!(
             "{path} would lie on the file system of a snapshot ({mount}), which belongs to the volume that it was made for"

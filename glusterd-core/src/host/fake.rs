@@ -133,6 +133,10 @@ impl Host for FakeHost {
         None
     }
 
+    async fn mount_table(&self, path: &'static str) -> io::Result<String> {
+        String::from_utf8(self.read(path, u64::MAX).await?).map_err(io::Error::other)
+    }
+
     async fn read_part(&self, path: &str, offset: u64, most: u64) -> io::Result<(u64, Vec<u8>)> {
         let all = self.read(path, u64::MAX).await?;
         Ok((all.len() as u64, all.into_iter().skip(offset as usize).take(most as usize).collect()))

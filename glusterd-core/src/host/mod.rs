@@ -153,6 +153,9 @@ pub trait Host: BrickFiles + fmt::Debug + Send + Sync + 'static {
     /// A whole file of at most `bytes_max` bytes; a longer one is an error.
     async fn read(&self, path: &str, bytes_max: u64) -> io::Result<Vec<u8>>;
 
+    /// The text of `/proc/self/mounts` or `/proc/self/mountinfo`, without what users have mounted.
+    async fn mount_table(&self, path: &'static str) -> io::Result<String>;
+
     /// The length of a file in bytes, and up to `bytes_max` of them from `offset` on.
     async fn read_part(
         &self,

@@ -1,7 +1,49 @@
 //! The machine's mount table.
 
-use std::io;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
+
+pub(super) const TABLE: &str = "/proc/self/mounts";
+/// The same with the folder of its file system that each mount shows.
+pub(super) const INFO_TABLE: &str = "/proc/self/mountinfo";
+/// Thousands of snapshots.
+const TABLE_BYTES_MAX: usize = 16 << 20;
+/// Three paths of 4,096 bytes, all escaped, have room in it.
+const LINE_BYTES_MAX: u64 = 64 << 10;
+
+/// The text of [`TABLE`] or [`INFO_TABLE`], without what users have mounted: they choose paths of any length.
+///
+/// # Errors
+/// It cannot be read, or the rest has more than 16 MiB.
+pub(super) fn read_table(path: &str) -> io::Result<String> {
+    without_users_mounts(BufReader::new(File::open(path)?))
+}
+
+fn without_users_mounts(mut table: impl BufRead) -> io::Result<String> {
+    let (mut text, mut bytes) = (String::new(), Vec::new());
+    while table.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut bytes)? > 0 {
+        // Names need not be UTF-8.
+        let line = String::from_utf8_lossy(&bytes);
+        if !line.ends_with('\n') {
+            table.skip_until(b'\n')?;
+        } else if !is_of_a_user(&line) {
+            text += &line;
+        }
+        if text.len() > TABLE_BYTES_MAX {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        bytes.clear();
+    }
+    Ok(text)
+}
+
+/// The kernel names the owner of a mount of FUSE among the options, which end the line but for the two zeros of [`TABLE`].
+fn is_of_a_user(line: &str) -> bool {
+    let line = line.trim_end();
+    let options = line.strip_suffix(" 0 0").unwrap_or(line).rsplit(' ').next().unwrap_or_default();
+    options.split(',').filter_map(|it| it.strip_prefix("user_id=")).any(|owner| owner != "0")
+}
 
 /// One line of the mount table.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,8 +56,7 @@ pub(super) struct MountLine {
 
 /// What is mounted at `dir`, a path without symbolic links.
 pub(super) fn mounted_at(dir: &str) -> io::Result<Option<MountLine>> {
-    // Users mount where they like, also on names that are no UTF-8.
-    Ok(mount_of(&String::from_utf8_lossy(&std::fs::read("/proc/self/mounts")?), dir))
+    Ok(mount_of(&read_table(TABLE)?, dir))
 }
 
 /// The first mount on `dir`, as stock takes it.
@@ -130,7 +171,7 @@ fn unescape(word: &str) -> String {
 mod tests {
     use super::*;
 
-    const TABLE: &str = "rootfs / rootfs rw 0 0\n/dev/a / ext4 rw,relatime 0 0\n\
+    const SAMPLE: &str = "rootfs / rootfs rw 0 0\n/dev/a / ext4 rw,relatime 0 0\n\
                          tmpfs /with\\040blank tmpfs rw 0 0\nbad\n";
 
     #[test]
@@ -150,9 +191,19 @@ mod tests {
     }
 
     #[test]
+    fn what_users_have_mounted_is_left_out() {
+        let kept = "/dev/a / ext4 rw 0 0\nuser_id=7 /m,user_id=7 fuse.glusterfs rw,user_id=0,group_id=0 0 0\n";
+        let of_users =
+            "a /u fuse rw,user_id=7,group_id=0 0 0\n9 1 0:50 / /u rw - fuse a rw,user_id=7\n";
+        let table = format!("a /{} fuse rw 0 0\n{of_users}{kept}", "x".repeat(2 * TABLE_BYTES_MAX));
+        assert_eq!(without_users_mounts(table.as_bytes()).unwrap(), kept);
+        assert!(without_users_mounts(kept.repeat(TABLE_BYTES_MAX / 50).as_bytes()).is_err());
+    }
+
+    #[test]
     fn lines_and_escapes() {
         let check = |dir: &str, want: Option<&str>| {
-            assert_eq!(mount_of(TABLE, dir).map(|line| line.device).as_deref(), want, "{dir}")
+            assert_eq!(mount_of(SAMPLE, dir).map(|line| line.device).as_deref(), want, "{dir}")
         };
         check("/", Some("/dev/a"));
         check("/with blank", Some("tmpfs"));

@@ -128,6 +128,10 @@ impl Host for RealHost {
         blocking(move || files::read(&path, bytes_max)).await
     }
 
+    async fn mount_table(&self, path: &'static str) -> io::Result<String> {
+        blocking(move || super::mount_table::read_table(path)).await
+    }
+
     async fn read_part(
         &self,
         path: &str,

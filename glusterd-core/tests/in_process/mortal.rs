@@ -253,6 +253,7 @@ through! {
     output(&self, command: &Command, bound: Duration, bytes_max: u64) -> io::Result<(Exit, Vec<u8>)>;
     read_file(&self, path: &str, bytes_max: u64) -> io::Result<(u32, Vec<u8>)>;
     write_file(&self, path: &str, mode: u32, bytes: &[u8]) -> io::Result<()>;
+    mount_table(&self, path: &'static str) -> io::Result<String>;
     xattr(&self, path: &str, name: &str) -> io::Result<Vec<u8>>;
     set_xattr(&self, path: &str, name: &str, value: &[u8]) -> io::Result<()>;
     remove_xattr(&self, path: &str, name: &str) -> io::Result<()>;

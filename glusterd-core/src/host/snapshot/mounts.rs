@@ -1,13 +1,12 @@
 //! Mounts and unmounts by the system's own programs, and reads what is mounted.
 
-use super::super::mount_table::{MountLine, lines, mount_of, mount_over, mounted_folder};
+use super::super::mount_table::{
+    INFO_TABLE, MountLine, TABLE, lines, mount_of, mount_over, mounted_folder,
+};
 use super::super::{Command, Exit, Host};
 use crate::model::BrickMount;
 use std::time::Duration;
 
-const TABLE: &str = "/proc/self/mounts";
-/// Thousands of snapshots.
-const TABLE_BYTES_MAX: u64 = 16 << 20;
 /// A journal may have to be read.
 const MOUNT_BOUND: Duration = Duration::from_secs(60);
 /// A process that has just ended may hold it for a moment.
@@ -18,10 +17,8 @@ const PROGRAM_BOUND: Duration = Duration::from_secs(60);
 const OUTPUT_BYTES_MAX: u64 = 4 << 20;
 
 /// A table that cannot be read is no proof that nothing is mounted.
-async fn read_table(host: &dyn Host, path: &str) -> Result<String, String> {
-    let bytes = host.read(path, TABLE_BYTES_MAX).await;
-    let bytes = bytes.map_err(|error| format!("{path} cannot be read: {error}"))?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+async fn read_table(host: &dyn Host, path: &'static str) -> Result<String, String> {
+    host.mount_table(path).await.map_err(|error| format!("{path} cannot be read: {error}"))
 }
 
 /// The mount that a path without links lies in.
@@ -45,7 +42,7 @@ pub(super) async fn bound_folder(host: &dyn Host, dir: &str) -> Result<Option<St
 
 /// The text of `/proc/self/mountinfo`.
 pub(super) async fn read_info(host: &dyn Host) -> Result<String, String> {
-    read_table(host, "/proc/self/mountinfo").await
+    read_table(host, INFO_TABLE).await
 }
 
 /// Mounted there already is fine. Programs and devices in a snapshot are of use to nobody: a brick only stores them.

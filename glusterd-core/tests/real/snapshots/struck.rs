@@ -289,3 +289,22 @@ fn a_backup_from_the_making_of_a_clone_does_not_delete_its_files_with_it() {
     machine.until("the snapshot is removed", SETTLE, |machine| copies(machine).len() <= 3);
     delete_last_copies(&machine, 3);
 }
+
+/// Mounts FUSE in the name of a user, as `fusermount` does, and moves that to a path that the mount table shows with 17 MB.
+const LONG_MOUNT: &str = r#"python3 -c "
+import ctypes, os
+os.makedirs('/run/user/a/m')
+options = b'fd=%d,rootmode=40000,user_id=65534,group_id=65534' % os.open('/dev/fuse', os.O_RDWR)
+assert ctypes.CDLL(None).mount(b'x', b'/run/user/a/m', b'fuse', 0, options) == 0
+os.chdir('/run/user')
+for _ in range(17000): os.mkdir(' ' * 255); os.chdir(' ' * 255)
+os.rename('/run/user/a', 'a')""#;
+
+#[test]
+fn what_a_user_has_mounted_keeps_no_snapshot_from_being_made() {
+    let machine = machine();
+    must(&machine, LONG_MOUNT);
+    for line in ["snapshot create s v no-timestamp", "snapshot activate s", "snapshot delete s"] {
+        machine.must(line);
+    }
+}
