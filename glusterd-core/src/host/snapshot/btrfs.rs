@@ -11,6 +11,7 @@ use super::mounts::{
 use super::{PlannedSnapshot, SnapshotDriver, SnapshotSpace};
 use crate::host::Host;
 use crate::host::brick_dir::mount_dir;
+use crate::host::brick_entries::shown_name;
 use crate::model::{BTRFS_MOUNTS, BrickMount};
 use async_trait::async_trait;
 use std::io::ErrorKind;
@@ -185,7 +186,7 @@ fn too_much(path: &str) -> String {
 fn no_subvolume(mounted: &MountLine, inside: Option<&str>) -> String {
     let MountLine { device, dir, .. } = mounted;
     // It may be the one that was made for the brick.
-    let others = inside.filter(|inside| *inside != NEW_SUBVOLUME);
+    let others = inside.filter(|inside| *inside != NEW_SUBVOLUME).map(shown_name);
     let others = others
         .map(|inside| format!(". {dir}/{inside} is a subvolume too, and does not come along"));
     let others = others.unwrap_or_default();
@@ -196,11 +197,18 @@ fn no_subvolume(mounted: &MountLine, inside: Option<&str>) -> String {
     )
 }
 
+/// A user may have chosen the name `inside`, so only a plain one goes into a command.
 fn too_little(path: &str, inside: &str) -> String {
-    format!(
-        "{path}/{inside} is a btrfs subvolume, which would be empty in the snapshot. Make a folder of it, while the \
-         volume is stopped: mv {path}/{inside} {path}.old && cp -a --reflink=always {path}.old {path}/{inside}"
-    )
+    let shown = shown_name(inside);
+    let found = format!(
+        "{path}/{shown} is a btrfs subvolume, which would be empty in the snapshot. Make a folder of it, while the volume is stopped"
+    );
+    match shown == inside {
+        true => format!(
+            "{found}: mv {path}/{inside} {path}.old && cp -a --reflink=always {path}.old {path}/{inside}"
+        ),
+        false => format!("{found}. Its name is shown percent-encoded"),
+    }
 }
 
 #[async_trait]

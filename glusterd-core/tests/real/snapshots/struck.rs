@@ -308,3 +308,15 @@ fn what_a_user_has_mounted_keeps_no_snapshot_from_being_made() {
         machine.must(line);
     }
 }
+
+/// The administrator would run it with the advice.
+#[test]
+fn the_name_of_a_users_subvolume_goes_into_no_advice() {
+    let machine = machine();
+    must(&machine, "btrfs subvolume create '/srv/b1/brick/x;reboot;'");
+    let no = machine.gluster("snapshot create s v no-timestamp");
+    assert!(
+        no.err.contains("x%3Breboot%3B is a btrfs subvolume") && !no.err.contains(";reboot"),
+        "{no:?}"
+    );
+}
