@@ -8,7 +8,7 @@ use super::lost_disk::lost_disk;
 use super::record::BrickKey;
 use super::supervisor::Supervisor;
 use super::volume_notes::{note_volume, noted_volume, remove_note};
-use crate::host::{Dirs, VOLUME_ID, driver_of, snapshot_under};
+use crate::host::{Dirs, Host, VOLUME_ID, driver_of, snapshot_under};
 use crate::model::{Brick, BrickMount, NodeId, UnownedBricks, Volume, VolumeName};
 use crate::store::View;
 use futures_util::future::join_all;
@@ -27,6 +27,18 @@ fn own_mounts(volume: &Volume, node: NodeId) -> Vec<&Brick> {
 fn is_of_a_volume(view: &View, brick: &Brick) -> bool {
     let mut in_use = view.volumes.values().flat_map(|it| own_mounts(it, view.me));
     in_use.any(|it| it.path == brick.path)
+}
+
+/// The path without links, as far as it can be read: a disk that has failed hides nothing but the way inside it.
+async fn resolve(host: Arc<dyn Host>, path: String) -> String {
+    let mut end = path.len();
+    while end > 0 {
+        if let Ok(place) = host.real_path(&path[..end]).await {
+            return format!("{}{}", place.trim_end_matches('/'), &path[end..]);
+        }
+        end = path[..end].rfind('/').unwrap_or(0);
+    }
+    path
 }
 
 fn first_error(done: Vec<Result<(), String>>) -> Result<(), String> {
@@ -157,8 +169,9 @@ impl Supervisor {
             }
         }
         self.end_forgotten(view, &bricks).await;
+        let places = self.places(view, unowned.discards_files).await?;
         let remove = async |brick: &Brick| {
-            let Some(volume) = self.kept_for(view, brick, unowned.discards_files).await? else {
+            let Some(volume) = self.kept_for(&places, brick, unowned.discards_files).await? else {
                 return self.remove_brick(brick).await.map(|()| None);
             };
             tracing::warn!(brick = brick.path, %volume, "a brick of a snapshot stays, since it can have a volume's files");
@@ -171,18 +184,13 @@ impl Supervisor {
     /// The volume that has a brick on the same file system, or has had this one, unless its files are to go.
     async fn kept_for(
         &self,
-        view: &View,
+        places: &[(String, VolumeName)],
         brick: &Brick,
         discards_files: bool,
     ) -> Result<Option<VolumeName>, String> {
-        let own = view.volumes.values().flat_map(|volume| {
-            volume.local_bricks(view.me).map(move |(_, brick)| self.place_of(volume, brick))
-        });
-        let (places, volumes): (Vec<String>, Vec<&VolumeName>) =
-            join_all(own).await.into_iter().unzip();
-        let places = Vec::from_iter(places.iter().map(String::as_str));
-        if let Some((place, _)) = snapshot_under(&*self.host, &places, &[brick]).await? {
-            return Ok(Some(volumes[place].clone()));
+        let paths = Vec::from_iter(places.iter().map(|(place, _)| place.as_str()));
+        if let Some((index, _)) = snapshot_under(&*self.host, &paths, &[brick]).await? {
+            return Ok(Some(places[index].1.clone()));
         }
         if discards_files {
             return Ok(None);
@@ -192,15 +200,39 @@ impl Supervisor {
             .map_err(|error| format!("whether {} was a volume's is not known: {error}", brick.path))
     }
 
-    /// Where a brick really lies, which the files of stock's daemon do not say; its path if its disk does not tell.
-    async fn place_of<'v>(&self, volume: &'v Volume, brick: &Brick) -> (String, &'v VolumeName) {
-        let (host, path) = (self.host.clone(), brick.path.clone());
-        let read = async move { host.real_path(&path).await.ok() };
-        let found = match brick.place() == brick.path {
-            true => self.disk_reads.within(disk_of(volume, brick), DISK_TIMEOUT, read).await,
-            false => None,
+    /// Where this node's bricks really lie, each with its volume. The files of stock's daemon do not say. `must_know`: a clone's or a restored
+    /// volume's file system is to go, on which others may have made bricks. Plain snapshots have to be removable beside a disk that hangs.
+    ///
+    /// # Errors
+    /// With `must_know`, the links on the way to a brick are not read in time.
+    async fn places(
+        &self,
+        view: &View,
+        must_know: bool,
+    ) -> Result<Vec<(String, VolumeName)>, String> {
+        let place = async |volume: &Volume, brick: &Brick| {
+            let mut place = brick.place().to_owned();
+            if place == brick.path && brick.mount.is_none() {
+                let read = resolve(self.host.clone(), brick.path.clone());
+                match self.on_disk_of(volume, brick, read).await {
+                    Ok(found) => place = found,
+                    Err(why) if must_know => {
+                        return Err(format!(
+                            "{why}, and a link may lead from there into the file system that is to go"
+                        ));
+                    }
+                    Err(why) => tracing::warn!(
+                        why,
+                        "a snapshot is removed without knowing where a brick lies"
+                    ),
+                }
+            }
+            Ok((place, volume.name.clone()))
         };
-        (found.flatten().unwrap_or_else(|| brick.place().to_owned()), &volume.name)
+        let own = view.volumes.values().flat_map(|volume| {
+            volume.local_bricks(view.me).map(move |(_, brick)| place(volume, brick))
+        });
+        join_all(own).await.into_iter().collect()
     }
 
     /// Notes this node's bricks that volumes have left, for those that a former build has mounted.

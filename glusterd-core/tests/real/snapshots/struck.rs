@@ -320,3 +320,33 @@ fn the_name_of_a_users_subvolume_goes_into_no_advice() {
         "{no:?}"
     );
 }
+
+/// Until the link is read, nobody knows that the brick lies on the clone's file system.
+#[test]
+fn no_file_system_is_deleted_while_the_way_to_a_brick_cannot_be_read() {
+    let machine = with_clone();
+    machine.must("volume delete c");
+    let kept = format!("/run/top/{}", copies(&machine)[0]);
+    must(&machine, "mkdir -p /srv/b/a/link");
+    machine.must("volume create w node1:/srv/b/a/link/other force");
+    let advice = "glusterd health | grep -o 'glusterd brick delete [^ ]* --yes' > /run/delete";
+    machine.until("the bricks are named", SETTLE, |it| it.sh(advice).exit == 0);
+    // As stock's daemon or a former build would have made it.
+    must(
+        &machine,
+        &format!(
+            "set -e; cp -a /srv/b/a/link/other {kept}; rm -r /srv/b/a/link; ln -s {kept} /srv/b/a/link; {HANG}"
+        ),
+    );
+    must(&machine, "setsid sh /run/delete > /dev/null 2>&1 &");
+    machine.until("the wait is over", SETTLE, |it| {
+        !it.path(&kept).exists()
+            || it.sh("grep 'a link may lead' /var/log/glusterfs/glusterd.log").exit == 0
+    });
+    must(&machine, &format!("ls {kept}/other && kill $(cat /run/disk.pid) && umount -l /srv/b/a"));
+    machine.until("the others are deleted", SETTLE, |machine| {
+        delete_unused_bricks(machine);
+        copies(machine).len() <= 1
+    });
+    must(&machine, "ls /srv/b/a/link/other");
+}
