@@ -2,6 +2,7 @@
 
 use super::backups::peer_digest;
 use super::disk;
+use super::load::load_volume;
 use super::note::{NOTE, Note, names_digest};
 use super::tree::{Mirror, Report};
 use crate::model::{NodeId, Peer, Volume, VolumeId, VolumeName};
@@ -15,14 +16,22 @@ use uuid::Uuid;
 const TRASH: &str = "trash";
 
 impl Mirror {
-    /// Without the note, all folders count as this daemon's: it is there as soon as one of them is.
+    /// Without the note, all folders count as this daemon's: it is there as soon as one of them is. One that has an `info` and cannot be
+    /// read does not: it may have been left out at the takeover, and would be deleted.
     pub(super) fn read_note(&self) -> Note {
         if self.is_note_lost() {
             let names = disk::names(&self.work.join("vols"));
-            let own = names.iter().filter_map(|name| VolumeName::parse(name)).collect();
-            return Note::without_states(own);
+            let names = names.iter().filter_map(|name| VolumeName::parse(name));
+            return Note::without_states(names.filter(|name| !self.is_unreadable(name)).collect());
         }
         Note::parse(&String::from_utf8_lossy(&fs::read(self.work.join(NOTE)).unwrap_or_default()))
+    }
+
+    /// A power cut leaves this daemon's own `info` empty.
+    fn is_unreadable(&self, name: &VolumeName) -> bool {
+        let folder = self.folder(name);
+        let has_info = fs::metadata(folder.join("info")).is_ok_and(|info| info.len() > 0);
+        has_info && load_volume(&folder, name).is_err()
     }
 
     /// The note is flushed behind the answer to a command: a power cut before that can leave it empty. One that cannot be read is

@@ -334,6 +334,14 @@ fn a_volume_that_cannot_be_read_is_named_until_it_is_mended() {
     let health = |node: &Sandbox| node.sh(&format!("{ours} health"));
     start();
     node.until("it is named", SETTLE, |node| health(node).out.contains("lacks the volume old"));
+    // A power cut has emptied the note of which folders are the daemon's.
+    node.end("TERM");
+    must(&node, "f=$(find /var/lib/glusterd -name mirror.info); test -s $f && truncate -s 0 $f");
+    start();
+    node.until("a change", SETTLE, |it| {
+        it.gluster("volume create new node1:/srv/b/new force").exit == 0
+    });
+    node.until("it is named", SETTLE, |node| health(node).out.contains("lacks the volume old"));
     node.end("TERM");
     let mend = format!("sed -n s/^UUID=/uuid=/p /var/lib/glusterd/glusterd.info >> {file}");
     assert_eq!(node.sh(&mend).exit, 0);
