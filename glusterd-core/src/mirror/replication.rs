@@ -120,6 +120,20 @@ pub fn as_files_say(
     Some(ReplicationSession { state, settings: settings(conf), ..session.clone() })
 }
 
+/// `conf` and `status`: the files of stock's daemon on a node with bricks.
+///
+/// # Errors
+/// `conf` is empty, and a monitor may have run, which writes to it. With the default settings a session could delete files at the other site.
+fn unless_lost(conf: String, status: &str) -> Result<String, &'static str> {
+    let state = ReplicationState::parse(status.trim());
+    match conf.trim().is_empty() && state.is_some_and(|state| state != ReplicationState::Created) {
+        true => Err(
+            "it is empty or gone, which it is only if it was lost or the session has never reached the other site; a file with the line [vars] chooses the default settings",
+        ),
+        false => Ok(conf),
+    }
+}
+
 impl Mirror {
     /// State and settings, as the files beside `info` have them; returns which of them others have changed.
     pub(super) fn load_sessions(
@@ -142,6 +156,10 @@ impl Mirror {
                 read => report.note(&folder.join(name), read).map(|it| utf8_or_latin1(&it)),
             };
             let (status, conf) = (read("monitor.status").unwrap_or_default(), read("gsyncd.conf"));
+            let conf = conf.and_then(|conf| match has_bricks && !Path::new(&note).exists() {
+                true => report.note(&folder.join("gsyncd.conf"), unless_lost(conf, &status)),
+                false => Some(conf),
+            });
             let found = conf.as_ref().and_then(|conf| as_files_say(session, &status, conf));
             let conf = conf.unwrap_or_default();
             let files = ["monitor.status", "gsyncd.conf"].map(|name| folder.join(name));

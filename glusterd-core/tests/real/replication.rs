@@ -2,7 +2,7 @@
 
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::operators::{call, finds, measures, start_with_tokens};
-use super::sandbox::Sandbox;
+use super::sandbox::{Kind, Sandbox, our_folder};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -203,6 +203,38 @@ fn a_session_of_stock_goes_on_whichever_node_is_exchanged_first() {
     assert_eq!(must(field.node(1), "glusterd coordinator keep files --yes"), "Done.\n");
     assert!(field.must(1, &format!("{SESSION} status")).contains("Stopped"));
     field.until("no monitor is left", SETTLE, |_| monitors().is_empty());
+}
+
+/// With the default settings the session would delete files at the other site.
+#[test]
+fn a_session_of_stock_whose_settings_are_lost_is_not_taken_over_without_them() {
+    let node = Sandbox::started(Kind::Stock);
+    node.must("volume create gv node1:/srv/b/gv force");
+    node.end("TERM");
+    // As stock's daemon leaves a session that was stopped.
+    let folder = "/var/lib/glusterd/geo-replication/gv_node2_sv";
+    let session = "secondary1=$UUID:ssh://node2::sv:7f5a1c0e-3b1d-4c52-9a57-0d2f6f4f8e11";
+    must(
+        &node,
+        &format!(
+            "set -e; UUID=$(sed -n s/^UUID=//p /var/lib/glusterd/glusterd.info); echo {session} >> /var/lib/glusterd/vols/gv/info
+             mkdir -p {folder}; printf Stopped > {folder}/monitor.status; : > {folder}/gsyncd.conf"
+        ),
+    );
+    let start = format!("{}/glusterd --pid-file=/run/glusterd.pid", our_folder());
+    must(&node, &start);
+    node.until("it is held", SETTLE, |it| {
+        let said = it.gluster("volume set gv user.a b");
+        assert_ne!(said.exit, 0);
+        said.err.contains("gsyncd.conf cannot be used")
+    });
+    node.end("TERM");
+    must(
+        &node,
+        &format!("printf '[vars]\\nignore-deletes = true\\n' > {folder}/gsyncd.conf && {start}"),
+    );
+    node.until("it goes on", SETTLE, |it| it.gluster("volume set gv user.a b").exit == 0);
+    assert!(node.read(&format!("{folder}/gsyncd.conf")).contains("ignore-deletes = true"));
 }
 
 #[test]
