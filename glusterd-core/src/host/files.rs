@@ -204,7 +204,11 @@ pub(super) fn write_with_mode(path: &str, mode: u32, bytes: &[u8]) -> io::Result
 
 /// Runs blocking work on a thread of its own.
 pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    tokio::task::spawn_blocking(work).await.expect("blocking work does not panic")
+    match tokio::task::spawn_blocking(work).await {
+        // The runtime ends, and drops the caller.
+        Err(error) if error.is_cancelled() => std::future::pending().await,
+        done => done.expect("blocking work does not panic"),
+    }
 }
 
 #[cfg(test)]
