@@ -42,6 +42,11 @@ const SNAPSHOTS: [&str; 3] = [SNAPSHOT_MOUNTS, "/var/run/gluster/snaps", BTRFS_M
 /// Debian's packages let the group `gluster` write there, for what its members dump.
 const RUN_FOLDERS: [&str; 2] = ["/run/gluster", "/var/run/gluster"];
 
+/// Whether a daemon, this one or stock's, has run with this working directory.
+pub fn has_node(workdir: &Path) -> bool {
+    workdir.join("glusterd.info").exists()
+}
+
 /// Makes what is missing. `can_lack_logs`: the daemon runs without folders for logs, too.
 ///
 /// # Errors

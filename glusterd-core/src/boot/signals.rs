@@ -8,6 +8,18 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::lifecycle::Lifecycle;
 
+/// For a wait before [`Signals::install`]: the signals that do not stop the daemon do not end the process either. Rotation of logs sends one.
+///
+/// # Errors
+/// What sigaction gave.
+pub fn outlast_harmless() -> io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    let _entered = runtime.enter();
+    // A handler stays when its receiver is gone.
+    let kinds = [SignalKind::hangup(), SignalKind::user_defined1(), SignalKind::user_defined2()];
+    kinds.into_iter().try_for_each(|kind| signal(kind).map(drop))
+}
+
 /// The handlers, in force from creation on.
 pub struct Signals {
     term: Signal,

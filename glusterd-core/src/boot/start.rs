@@ -19,17 +19,19 @@ use super::args::{self, Args, Invocation};
 use super::cmd_history::CmdHistory;
 use super::command_once::{CommandOnce, CommandOutput};
 use super::daemonise::{ForkSide, daemonise};
+use super::directories::has_node;
 use super::fork;
 use super::lifecycle::{Lifecycle, Ready, Waiting};
 use super::log_target::{LogTarget, Logger};
 use super::logging::LogControl;
+use super::remounts::{self, Restart};
 use super::settings::{self, Settings, Sources, TOML, VOLFILE};
 use super::signals::Signals;
 use super::usage::UsageError;
 use super::valid_settings::merge_what_is_valid;
 use super::volfile::VOLFILE_BYTES_MAX;
 use super::{directories, limits, logging, reserve};
-use crate::host::release_here;
+use crate::host::{RemountWatch, release_here};
 
 /// After TERM the daemon has this long to close its sessions and listeners.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -46,9 +48,12 @@ where
     Fut: Future<Output = anyhow::Result<()>> + Send + 'static,
     Once: Future<Output = anyhow::Result<CommandOutput>>,
 {
+    let restart = Restart::new(words);
     match prepare(words) {
         Ok(Prepared::Done(exit)) => ExitCode::from(exit),
-        Ok(Prepared::Daemon(settings, ready)) => ExitCode::from(live(*settings, ready, run)),
+        Ok(Prepared::Daemon(settings, ready)) => {
+            ExitCode::from(live(*settings, ready, restart, run))
+        }
         Ok(Prepared::Once(settings, command)) => ExitCode::from(tell(once(*settings, command))),
         Err(UsageError { text, exit }) => {
             eprintln!("{text}");
@@ -161,11 +166,6 @@ fn load_with(args: &Args, toml: &Path) -> Result<Settings, String> {
     Ok(settings)
 }
 
-/// Whether a daemon, this one or stock's, has run with this working directory.
-pub fn has_node(workdir: &Path) -> bool {
-    workdir.join("glusterd.info").exists()
-}
-
 fn absolute(path: PathBuf) -> PathBuf {
     std::path::absolute(&path).unwrap_or(path)
 }
@@ -201,12 +201,12 @@ fn legible(path: &Path) -> Option<String> {
 }
 
 /// The daemon proper, foreground or child; its exit status.
-fn live<F, Fut>(settings: Settings, ready: Ready, run: F) -> u8
+fn live<F, Fut>(settings: Settings, ready: Ready, restart: Restart, run: F) -> u8
 where
     F: FnOnce(Settings, Lifecycle) -> Fut,
     Fut: Future<Output = anyhow::Result<()>> + Send + 'static,
 {
-    let (runtime, lifecycle) = match equip(&settings, &ready) {
+    let (runtime, lifecycle) = match equip(&settings, &ready, restart) {
         Ok(equipment) => equipment,
         Err(text) => return tell_failure(&ready, &text),
     };
@@ -217,9 +217,12 @@ where
     exit
 }
 
-fn equip(settings: &Settings, ready: &Ready) -> Result<(Runtime, Lifecycle), String> {
-    let has_node = has_node(&settings.workdir);
-    let log = open_log(settings, has_node)?;
+fn equip(
+    settings: &Settings,
+    ready: &Ready,
+    restart: Restart,
+) -> Result<(Runtime, Lifecycle), String> {
+    let log = open_log(settings, has_node(&settings.workdir))?;
     let command: Vec<String> =
         std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
     tracing::info!(
@@ -238,12 +241,19 @@ fn equip(settings: &Settings, ready: &Ready) -> Result<(Runtime, Lifecycle), Str
     if let Err(text) = limits::raise_open_files() {
         tracing::warn!(msgid = 106_053, "{text}");
     }
+    let mounts = remounts::await_files(&settings.workdir).and_then(|()| RemountWatch::new());
+    let has_node = has_node(&settings.workdir);
     let (runtime, history) = runtime_and_history(settings, has_node).inspect_err(|text| {
         tracing::error!(critical = true, "{text}");
         log.flush();
     })?;
     let (stop, dump) = (CancellationToken::new(), Arc::new(Notify::new()));
-    Ok((runtime, Lifecycle { ready: ready.clone(), stop, dump, log, history }))
+    let lifecycle = Lifecycle { ready: ready.clone(), stop, dump, log, history };
+    match mounts {
+        Ok(mounts) => remounts::watch(settings, mounts, restart, lifecycle.clone()),
+        Err(error) => remounts::not_watched(&error),
+    }
+    Ok((runtime, lifecycle))
 }
 
 /// Makes the folders first.

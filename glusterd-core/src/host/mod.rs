@@ -36,6 +36,7 @@ mod quarantine;
 mod real;
 mod real_brick_files;
 mod release;
+mod remount_watch;
 mod revocation_lists;
 mod snapshot;
 mod tcp_table;
@@ -75,6 +76,7 @@ pub use release::{
     certificate_folder, certificate_folder_here, found_release, has_rdma, has_user_translator,
     installed_filters, installed_release, library_folder, release_here,
 };
+pub use remount_watch::{RemountWatch, Remounted};
 pub use revocation_lists::revocation_periods;
 pub use snapshot::{
     PlannedSnapshot, SnapshotDriver, SnapshotSpace, close_former_snapshot, driver_of,

@@ -77,11 +77,14 @@ pub(super) fn mount_over(table: &str, path: &str) -> Option<MountLine> {
 /// One line of `/proc/self/mountinfo`.
 #[derive(Debug)]
 pub(super) struct InfoLine {
+    /// Of the mount.
+    id: String,
     /// `MAJOR:MINOR`, the same for all mounts of a file system.
     number: String,
     /// The folder of the file system that is shown.
     folder: String,
     dir: String,
+    fs_name: String,
     device: String,
 }
 
@@ -96,10 +99,13 @@ pub struct PlaceOnDevice {
 /// `info`: the text of `/proc/self/mountinfo`.
 pub(super) fn info_lines(info: &str) -> Vec<InfoLine> {
     let line = |line: &str| {
-        let mut words = line.split(' ').skip(2).map(unescape);
-        let (number, folder, dir) = (words.next()?, words.next()?, words.next()?);
-        let device = words.skip_while(|word| word != "-").nth(2).unwrap_or_default();
-        Some(InfoLine { number, folder, dir, device })
+        let mut words = line.split(' ').map(unescape);
+        let (id, number, folder, dir) =
+            (words.next()?, words.nth(1)?, words.next()?, words.next()?);
+        let mut words = words.skip_while(|word| word != "-").skip(1);
+        let (fs_name, device) =
+            (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+        Some(InfoLine { id, number, folder, dir, fs_name, device })
     };
     info.lines().filter_map(line).collect()
 }
@@ -115,6 +121,26 @@ fn path_from_top<'m>(mounts: &'m [InfoLine], path: &str) -> Option<(&'m InfoLine
 pub(super) fn place_on_device(mounts: &[InfoLine], path: &str) -> Option<PlaceOnDevice> {
     let (mount, path) = path_from_top(mounts, path)?;
     Some(PlaceOnDevice { device: mount.device.clone(), path })
+}
+
+/// A text that differs whenever `path`, without symbolic links, is another folder or on another file system. It is empty below an automounter,
+/// which unmounts what is not in use and brings it back by itself.
+pub(super) fn place_text(mounts: &[InfoLine], path: &str) -> String {
+    let is_automatic =
+        |it: &InfoLine| it.fs_name == "autofs" && Path::new(path).starts_with(&it.dir);
+    let place = path_from_top(mounts, path).filter(|_| !mounts.iter().any(is_automatic));
+    let Some((mount, path)) = place else { return String::new() };
+    // The folder of a mount itself comes with a slash at its end.
+    format!("{}{}", mount.number, PathBuf::from_iter(path.components()).display())
+}
+
+/// Whether the mount that `path` lay in is gone, and it lies in one now that was below that.
+pub(super) fn is_unmounted(before: &[InfoLine], now: &[InfoLine], path: &str) -> bool {
+    let is_in = |table: &[InfoLine], of: &[InfoLine]| {
+        let Some((mount, _)) = path_from_top(of, path) else { return false };
+        table.iter().any(|it| (&it.id, &it.number) == (&mount.id, &mount.number))
+    };
+    !is_in(now, before) && is_in(before, now)
 }
 
 /// The folder of its file system that the last mount on `dir` shows; `/` unless it is a bind mount or a subvolume. `info`: the text of
@@ -198,6 +224,20 @@ mod tests {
         let table = format!("a /{} fuse rw 0 0\n{of_users}{kept}", "x".repeat(2 * TABLE_BYTES_MAX));
         assert_eq!(without_users_mounts(table.as_bytes()).unwrap(), kept);
         assert!(without_users_mounts(kept.repeat(TABLE_BYTES_MAX / 50).as_bytes()).is_err());
+    }
+
+    #[test]
+    fn a_place_changes_with_the_folder_that_is_seen() {
+        let table = |more: &str| info_lines(&format!("1 0 8:1 / / rw - ext4 /dev/a rw\n{more}"));
+        let (plain, disk) = (table(""), table("2 1 8:2 / /var rw - xfs /dev/b rw\n"));
+        let bound = table("2 1 8:1 /var/w /var/w rw - ext4 /dev/a rw\n");
+        assert_ne!(place_text(&plain, "/var/w"), place_text(&disk, "/var/w"));
+        assert_eq!(place_text(&plain, "/var/w"), place_text(&bound, "/var/w"));
+        assert!(is_unmounted(&disk, &plain, "/var/w") && !is_unmounted(&plain, &disk, "/var/w"));
+        assert!(!is_unmounted(&disk, &table("3 1 8:3 / /var rw - xfs /dev/c rw\n"), "/var/w"));
+        let automatic =
+            table("2 1 0:9 / /var rw - autofs x rw\n3 2 8:2 / /var rw - xfs /dev/b rw\n");
+        assert_eq!(place_text(&automatic, "/var/w"), "");
     }
 
     #[test]

@@ -47,6 +47,7 @@ mod preflight;
 mod probing;
 mod random;
 mod refused;
+mod remounts;
 mod renamed;
 mod replication;
 mod reports;

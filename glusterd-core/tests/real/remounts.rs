@@ -1,0 +1,84 @@
+//! The node's files come after the daemon, or go while it runs.
+
+use super::field::{Field, SETTLE};
+use super::former_bricks::{must, with_mounted};
+use super::forming::bricks;
+use super::unreadable::is_online;
+use super::writer::Writer;
+
+const NODES: [usize; 3] = [1, 2, 3];
+const WORK: &str = "/var/lib/glusterd";
+const CREATE: &str = "volume create v replica 3 node{1,2,3}:/srv/b/v";
+
+/// Puts an empty folder in the place of the node's files, which stay at `/run/own`.
+fn hide(field: &Field, node: usize) {
+    must(
+        field.node(node),
+        &format!("mkdir /run/own && mount --bind {WORK} /run/own && mount -t tmpfs none {WORK}"),
+    );
+}
+
+fn uncover(field: &Field, node: usize) {
+    must(field.node(node), &format!("mount --bind /run/own {WORK}"));
+}
+
+fn await_member(field: &Field, node: usize) {
+    field.until("the node is a member", SETTLE, |it| {
+        it.gluster(node, "volume set v user.mark back").exit == 0
+            && is_online(it.node(node), &format!("v node{node}:/srv/b/v"))
+    });
+    field.agree(&NODES).unwrap();
+}
+
+/// The daemon would write the uuid of a new node into the member's files.
+#[test]
+fn a_node_whose_files_are_mounted_late_is_the_member() {
+    let field = with_mounted(CREATE);
+    let (writer, info) = (Writer::begin(&field.client), format!("{WORK}/glusterd.info"));
+    let own = field.node(3).read(&info);
+    field.cut_power(3);
+    hide(&field, 3);
+    field.start(3);
+    let pid = field.node(3).read("/run/glusterd.pid");
+    uncover(&field, 3);
+    await_member(&field, 3);
+    assert_eq!(field.node(3).read(&info), own);
+    assert_eq!(field.node(3).sh("pgrep -x glusterd").out, pid);
+    writer.end(&field.client);
+}
+
+/// The daemon would write the volumes there and no peers, and have them to itself after its next start.
+#[test]
+fn nothing_is_written_in_the_place_of_files_that_are_unmounted() {
+    let field = with_mounted(CREATE);
+    let (writer, ran) = (Writer::begin(&field.client), bricks(&field));
+    // The daemon looks once a second whether a new node has come into use.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    hide(&field, 3);
+    field.until("a change", SETTLE, |it| {
+        it.gluster(1, "volume set v user.mark meanwhile").exit == 0
+    });
+    assert_eq!(field.node(3).sh(&format!("ls -A {WORK}")).out, "");
+    field.until("the log says why", SETTLE, |it| {
+        it.node(3).sh("grep 'files are no longer at' /var/log/glusterfs/glusterd.log").exit == 0
+    });
+    must(field.node(3), "kill -HUP $(cat /run/glusterd.pid)");
+    uncover(&field, 3);
+    await_member(&field, 3);
+
+    // An old copy lies below the mount, as after a move to another disk.
+    must(
+        field.node(3),
+        &format!("mkdir /run/new && cp -a {WORK}/. /run/new && mount --bind /run/new {WORK}"),
+    );
+    await_member(&field, 3);
+    must(field.node(3), &format!("umount -l {WORK}"));
+    field.until("it waits again", SETTLE, |it| {
+        it.node(3).sh("grep -c 'files are no longer at' /var/log/glusterfs/glusterd.log").out
+            == "2\n"
+    });
+    must(field.node(3), &format!("mount --bind /run/new {WORK}"));
+    await_member(&field, 3);
+    assert_eq!(bricks(&field), ran);
+    writer.end(&field.client);
+}
