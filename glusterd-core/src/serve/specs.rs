@@ -220,8 +220,8 @@ impl MirrorSpecs {
             Some(text) => text,
             None => match self.host.read(&path, VOLFILE_BYTES_MAX).await {
                 Ok(text) => return Some(text),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                    debug!(path, "a volfile that is not written yet");
+                Err(error) if error.kind() == io::ErrorKind::NotFound && !has_file(target) => {
+                    debug!(path, "a volfile that is not written");
                     return None;
                 }
                 // A running client that gets none does not ask again, and would miss the change.
@@ -254,6 +254,16 @@ impl MirrorSpecs {
 fn renamed(view: &View, id: &str) -> Option<VolfileTarget> {
     let name = id.rsplit('/').next()?.split('.').next()?;
     volgen::lookup_of_former_name(view.any_volume(name)?, id, view.me)
+}
+
+/// Whether the mirror writes it for a volume that runs. Somebody may have deleted it since.
+fn has_file(target: &VolfileTarget) -> bool {
+    match target {
+        VolfileTarget::Volume { volume, spec, .. } => {
+            volume.is_started() && volgen::specs(volume).contains(spec)
+        }
+        VolfileTarget::Service(_) => false,
+    }
 }
 
 #[async_trait]
@@ -500,7 +510,7 @@ mod tests {
         check(&files, "shd/v1", tcp("10.0.0.1"), Some("v1-shd.vol")).await;
         check(&files, "nosuch", socket(), None).await;
         check(&files, "client_per_brick/v1/../../x", socket(), None).await;
-        check(&[], "v1", socket(), None).await;
+        check_of(Volume { status: Status::Stopped, ..volume() }, &[], "v1", socket(), None).await;
         // The node was called otherwise when the brick was started.
         check(&files, "v1.old.name.d-b0", tcp("10.0.0.1"), Some(brick)).await;
         check(&files, "v1.old.name.d-b0", tcp("10.0.0.2"), None).await;

@@ -82,3 +82,11 @@ fn nothing_is_written_in_the_place_of_files_that_are_unmounted() {
     assert_eq!(bricks(&field), ran);
     writer.end(&field.client);
 }
+
+#[test]
+fn a_volume_whose_volfiles_were_deleted_can_be_mounted() {
+    let field = with_mounted(CREATE);
+    must(&field.client, "echo x > /mnt/m/f && umount /mnt/m");
+    field.each(&NODES, |node| must(field.node(node), &format!("rm {WORK}/vols/v/*.vol")));
+    must(&field.client, "mount -t glusterfs node1:/v /mnt/m && grep x /mnt/m/f");
+}
