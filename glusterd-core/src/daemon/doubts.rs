@@ -83,7 +83,31 @@ impl Takeover {
 
     /// What keeps this node from beginning a pool by its files, unless an administrator says so. Others may begin it.
     pub(super) async fn against_beginning(&self) -> Option<Question> {
-        self.used_elsewhere().await.or_else(|| self.damaged())
+        self.used_elsewhere().await.or_else(|| self.damaged()).or_else(|| self.without_peers())
+    }
+
+    /// The node would have volumes to itself that others go on changing. Stock's daemon does not start with such files.
+    fn without_peers(&self) -> Option<Question> {
+        let files = &self.loaded.view;
+        if files.others().next().is_some() {
+            return None;
+        }
+        let mut shared =
+            files.volumes.values().filter(|it| it.local_bricks(files.me).next().is_some());
+        let (volume, brick) = shared.find_map(|volume| {
+            Some((volume, volume.bricks.iter().find(|brick| brick.node != files.me)?))
+        })?;
+        Some(Question::Unknown {
+            why: format!(
+                "This node's files name no peer, though volume {} has the brick {} on node {}, and a pool that begins here would be a \
+                 second one for that volume. Put the files in {}/peers back, one for each other node, and restart glusterd. \
+                 'keep files' is right only if the other nodes are gone for good.",
+                volume.name,
+                brick.spec(),
+                brick.node,
+                self.lineage.host.dirs().work
+            ),
+        })
     }
 
     /// At the first start nothing else tells what a damaged file has said, and it would be overwritten or deleted.

@@ -90,3 +90,25 @@ fn a_volume_whose_volfiles_were_deleted_can_be_mounted() {
     field.each(&NODES, |node| must(field.node(node), &format!("rm {WORK}/vols/v/*.vol")));
     must(&field.client, "mount -t glusterfs node1:/v /mnt/m && grep x /mnt/m/f");
 }
+
+/// It would say success to changes of which the others never hear.
+#[test]
+fn a_node_without_its_peers_does_not_have_a_shared_volume_to_itself() {
+    let field = with_mounted(CREATE);
+    let (writer, ran) = (Writer::begin(&field.client), bricks(&field));
+    field.node(3).end("TERM");
+    must(field.node(3), &format!("cd {WORK} && mv peers /run && rm -r coordination"));
+    field.start(3);
+    field.until("it is held", SETTLE, |it| {
+        let said = it.gluster(3, "volume set v user.mark alone");
+        assert_ne!(said.exit, 0);
+        said.err.contains("name no peer")
+    });
+    field.node(3).end("TERM");
+    must(field.node(3), &format!("cp /run/peers/* {WORK}/peers"));
+    field.start(3);
+    field.until("it is taken in", SETTLE, |it| it.gluster(1, "peer probe node3").exit == 0);
+    await_member(&field, 3);
+    assert_eq!(bricks(&field), ran);
+    writer.end(&field.client);
+}
