@@ -81,10 +81,12 @@ impl Commands {
     }
 }
 
+/// A backup may have brought another record of the brick, which says nothing of its deletion.
 fn record_of<'v>(view: &'v View, brick: &Brick) -> Option<&'v UnownedBricks> {
     let has_it =
         |it: &&UnownedBricks| it.bricks.iter().any(|own| own.reference() == brick.reference());
-    view.unowned.values().map(|it| &**it).find(has_it)
+    let records = view.unowned.values().map(|it| &**it);
+    records.filter(|it| it.left_by.is_some() || it.discards_files).find(has_it)
 }
 
 fn find<'v>(view: &'v View, name: &str) -> Result<(&'v UnownedBricks, &'v Brick), Refusal> {

@@ -15,7 +15,8 @@ const AGAIN: Duration = Duration::from_secs(60);
 /// What a node is to do about brick snapshots that no volume has.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Duties {
-    remove: BTreeSet<Uuid>,
+    /// Those whose files are to go come first. A backup may have brought another record of the same brick, by which it would be kept.
+    remove: Vec<Uuid>,
     /// Commands of this node were making them, and it knows nothing of them.
     give_up: BTreeSet<Uuid>,
 }
@@ -25,14 +26,15 @@ fn duties(view: &View, is_making: impl Fn(Uuid) -> bool) -> Duties {
     for unowned in view.unowned.values() {
         match unowned.maker {
             None if unowned.are_to_go() && unowned.are_on(view.me) => {
-                duties.remove.insert(unowned.id)
+                duties.remove.push(unowned.id)
             }
             Some(maker) if maker == view.me && !is_making(unowned.id) => {
-                duties.give_up.insert(unowned.id)
+                duties.give_up.insert(unowned.id);
             }
-            _ => false,
-        };
+            _ => {}
+        }
     }
+    duties.remove.sort_by_key(|id| !view.unowned[id].discards_files);
     duties
 }
 
@@ -107,6 +109,18 @@ mod tests {
         check(Some(ME), ME, true, (0, 0));
         check(Some(ME), OTHER, false, (0, 1));
         check(Some(OTHER), ME, false, (0, 0));
+    }
+
+    #[test]
+    fn what_an_administrator_has_deleted_is_removed_first() {
+        let mut view = view(None, ME);
+        let bricks = vec![Brick::new(ME, "h", "/b")];
+        let deleted = UnownedBricks {
+            discards_files: true,
+            ..UnownedBricks::new(Uuid::from_u128(6), bricks)
+        };
+        Arc::make_mut(&mut view.unowned).insert(deleted.id, Arc::new(deleted));
+        assert_eq!(duties(&view, |_| false).remove, [6, 5].map(Uuid::from_u128));
     }
 
     #[test]
