@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Pause before a write to a full disk is repeated.
+/// Pause before a write to a full disk, or an open without a descriptor, is repeated.
 const ROOM_RETRY: Duration = Duration::from_millis(200);
 
 /// The state of the store's disk, and the faults that tests inject.
@@ -129,6 +129,25 @@ impl StoreDisk {
         Ok(())
     }
 
+    /// Repeats `open` while the process has no descriptor or memory left, until the store closes: Raft ends at any error of its storage.
+    pub fn with_descriptor<T>(&self, mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+        let mut is_logged = false;
+        loop {
+            let error = match open() {
+                Err(error) if is_shortage(&error) => error,
+                other => return other,
+            };
+            let mut state = self.state.lock();
+            if !state.waits_for_room || state.closing {
+                return Err(error);
+            }
+            if !std::mem::replace(&mut is_logged, true) {
+                tracing::error!(%error, "the store's snapshot waits until files can be opened again");
+            }
+            self.changed.wait_for(&mut state, ROOM_RETRY);
+        }
+    }
+
     /// Syncs the file's data.
     pub fn sync(&self, file: &File) -> io::Result<()> {
         let faults = self.state.lock().faults;
@@ -145,6 +164,11 @@ impl StoreDisk {
 /// Whether the error says that there is no room.
 pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
+fn is_shortage(error: &io::Error) -> bool {
+    use rustix::io::Errno;
+    matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM))
 }
 
 fn full_error() -> io::Error {

@@ -69,7 +69,7 @@ impl StateMachine {
     ) -> io::Result<StateMachine> {
         let files =
             SnapshotFiles { dir: dir.to_owned(), _lock: lock, disk, current: Mutex::new(None) };
-        let image = match files.read() {
+        let image = match std::fs::read(files.dir.join("snapshot")) {
             Ok(bytes) => Some(unseal::<SnapshotImage>(&bytes, "snapshot")?),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(error),
@@ -124,8 +124,13 @@ impl SnapshotImage {
 }
 
 impl SnapshotFiles {
-    fn read(&self) -> io::Result<Bytes> {
-        std::fs::read(self.dir.join("snapshot")).map(Bytes::from)
+    /// The latest snapshot. It blocks.
+    fn read(&self) -> io::Result<Option<RaftSnapshot>> {
+        let current = self.current.lock();
+        let Some(meta) = current.clone() else { return Ok(None) };
+        let read = self.disk.with_descriptor(|| std::fs::read(self.dir.join("snapshot")));
+        let bytes = read.inspect_err(|error| self.disk.fail(&self.dir, error))?;
+        Ok(Some(RaftSnapshot { meta, snapshot: bytes.into() }))
     }
 
     /// Puts the snapshot in place of an older one.
@@ -136,17 +141,19 @@ impl SnapshotFiles {
         }
         let aside = self.dir.join("snapshot.new");
         let written = self.disk.with_room(|| {
-            let mut file = File::create(&aside)?;
+            let mut file = self.disk.with_descriptor(|| File::create(&aside))?;
             file.write_all(bytes)?;
             file.sync_all()
         });
-        if let Err(error) = written {
+        let placed = written.and_then(|()| {
+            std::fs::rename(&aside, self.dir.join("snapshot"))?;
+            self.disk.with_descriptor(|| File::open(&self.dir))?.sync_all()
+        });
+        if let Err(error) = placed {
             std::fs::remove_file(&aside).ok();
             self.disk.fail(&self.dir, &error);
             return Err(error);
         }
-        std::fs::rename(&aside, self.dir.join("snapshot"))?;
-        File::open(&self.dir)?.sync_all()?;
         *current = Some(meta.clone());
         Ok(())
     }
@@ -223,9 +230,8 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<RaftSnapshot>> {
-        let current = self.files.current.lock();
-        let Some(meta) = current.clone() else { return Ok(None) };
-        Ok(Some(RaftSnapshot { meta, snapshot: self.files.read()? }))
+        let files = self.files.clone();
+        tokio::task::spawn_blocking(move || files.read()).await.map_err(io::Error::other)?
     }
 }
 

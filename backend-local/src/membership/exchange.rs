@@ -83,19 +83,19 @@ pub fn is_decided(dir: &Path) -> bool {
 /// # Errors
 /// The file system's; it can be tried again.
 pub fn finish(dir: &Path) -> io::Result<bool> {
-    if !is_decided(dir) {
+    let (next, before) = (dir.join(DECIDED), dir.join(BEFORE));
+    if !next.try_exists()? {
         return Ok(false);
     }
-    let (next, before) = (dir.join(DECIDED), dir.join(BEFORE));
-    let is_moved = next.join(MOVED).exists();
-    if !is_moved && !NAMES.iter().any(|name| next.join(name).exists()) {
+    let is_moved = next.join(MOVED).try_exists()?;
+    if !is_moved && names_in(&next)?.is_empty() {
         // A former build died while it removed the folder.
         fs::remove_dir_all(&next)?;
         return Ok(false);
     }
     if !is_moved {
         let is_discarded = next.join(DISCARD).try_exists()?;
-        for name in NAMES.iter().filter(|name| dir.join(name).exists()) {
+        for name in names_in(dir)? {
             match is_discarded {
                 true => fs::remove_file(dir.join(name))?,
                 false => fs::rename(dir.join(name), before.join(name))?,
@@ -106,10 +106,10 @@ pub fn finish(dir: &Path) -> io::Result<bool> {
         File::create(next.join(MOVED))?.sync_all()?;
         sync(&next)?;
     }
-    for name in NAMES.iter().filter(|name| next.join(name).exists()) {
+    for name in names_in(&next)? {
         fs::rename(next.join(name), dir.join(name))?;
     }
-    if dir.join(REMOVED).exists() {
+    if dir.join(REMOVED).try_exists()? {
         // Known as that of a removed node: in the next pool this one has another.
         remove_if_there(&dir.join(KEY_FILE))?;
     }
@@ -140,6 +140,15 @@ fn empty(folder: &Path) -> io::Result<()> {
         _ => {}
     }
     DirBuilder::new().mode(0o700).create(folder)
+}
+
+/// The files of a store that are in the folder.
+fn names_in(folder: &Path) -> io::Result<Vec<&'static str>> {
+    let mut found = Vec::new();
+    for name in NAMES {
+        found.extend(folder.join(name).try_exists()?.then_some(name));
+    }
+    Ok(found)
 }
 
 fn sync(folder: &Path) -> io::Result<()> {
