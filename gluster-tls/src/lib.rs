@@ -55,7 +55,7 @@ pub struct Tls {
     listening: Arc<CertificateFiles>,
     dialing: Arc<CertificateFiles>,
     depth: usize,
-    /// What is in use, and the files as they were last looked at.
+    /// What is in use, and the files as they were last looked at: none if one could not be read.
     current: Arc<Mutex<(TlsEnds, FileStamps)>>,
 }
 
@@ -88,7 +88,7 @@ impl CertificateFiles {
     }
 
     fn paths(&self) -> Vec<PathBuf> {
-        let lists = self.revoked.iter().flat_map(|folder| revoked::lists_in(folder));
+        let lists = self.revoked.iter().flat_map(|folder| revoked::lists_in(folder)).flatten();
         [&self.certificate, &self.key, &self.bundle].into_iter().cloned().chain(lists).collect()
     }
 
@@ -114,8 +114,15 @@ fn stamps(ends: [&CertificateFiles; 2]) -> FileStamps {
 }
 
 /// Whether management is to be encrypted.
-pub fn is_switched_on() -> bool {
-    Path::new(SWITCH).exists()
+///
+/// # Errors
+/// The disk does not tell. A user other than root may lack the right to look, for whom it is off.
+pub fn is_switched_on() -> Result<bool, TlsError> {
+    use io::ErrorKind::{NotADirectory, PermissionDenied};
+    match Path::new(SWITCH).try_exists() {
+        Err(error) if matches!(error.kind(), NotADirectory | PermissionDenied) => Ok(false),
+        found => found.map_err(|source| TlsError::Unreadable { path: SWITCH.into(), source }),
+    }
 }
 
 impl Tls {
@@ -144,14 +151,22 @@ impl Tls {
     fn ends(&self) -> TlsEnds {
         let (mut current, now) = (self.current.lock(), stamps([&self.listening, &self.dialing]));
         if current.1 != now {
-            current.1 = now;
+            let was_unreadable = std::mem::replace(&mut current.1, now).is_empty();
             match TlsEnds::load(&self.listening, &self.dialing, self.depth) {
                 Ok(ends) => {
                     tracing::info!("certificates were read anew");
                     current.0 = ends;
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "cannot be used: the former certificates stay in use")
+                    // That can pass without a change of the files, as a shortage of descriptors does.
+                    let is_unreadable = matches!(&error, TlsError::Unreadable { source, .. }
+ if !matches!(source.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied));
+                    if is_unreadable {
+                        current.1.clear();
+                    }
+                    if !(is_unreadable && was_unreadable) {
+                        tracing::warn!(%error, "cannot be used: the former certificates stay in use")
+                    }
                 }
             }
         }

@@ -10,6 +10,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use rustls::{CertificateError, Error};
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::{Path, PathBuf};
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
@@ -17,16 +18,24 @@ use x509_parser::prelude::{CertificateRevocationList, FromDer};
 #[derive(Debug, Default)]
 pub struct Revoked(BTreeSet<(Vec<u8>, Vec<u8>)>);
 
-/// The files of lists, in the order of their names, without links to nothing. None if the folder cannot be read.
-pub fn lists_in(folder: &Path) -> Vec<PathBuf> {
+/// The files of lists, in the order of their names, without links to nothing. None if there is no such folder.
+///
+/// # Errors
+/// It cannot be read to its end.
+pub fn lists_in(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let is_list = |path: &PathBuf| {
         let number = path.extension().and_then(|end| end.to_str()?.strip_prefix('r'));
-        number.is_some_and(|number| number.parse::<u32>().is_ok()) && path.exists()
+        number.is_some_and(|number| number.parse::<u32>().is_ok())
+            && path.try_exists().unwrap_or(true)
     };
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    let mut lists: Vec<PathBuf> = entries.map(|entry| entry.path()).filter(is_list).collect();
+    let entries = match std::fs::read_dir(folder) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let mut lists = entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+    lists.retain(is_list);
     lists.sort();
-    lists
+    Ok(lists)
 }
 
 /// For how long an authority's list of revoked certificates is valid. OpenSSL refuses all certificates of that authority afterwards.
@@ -71,7 +80,8 @@ impl Revoked {
     /// The folder has no list, or one that cannot be read.
     pub fn load(folder: &Path) -> Result<Revoked, TlsError> {
         let (mut revoked, mut lists) = (Revoked::default(), 0);
-        for path in lists_in(folder) {
+        let unreadable = |source| TlsError::Unreadable { path: folder.to_owned(), source };
+        for path in lists_in(folder).map_err(unreadable)? {
             for der in CertificateRevocationListDer::pem_slice_iter(&read(&path)?) {
                 let der = der.map_err(|error| unusable(&path, error.to_string()))?;
                 let (_, list) = CertificateRevocationList::from_der(&der)

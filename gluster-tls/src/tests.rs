@@ -125,6 +125,29 @@ async fn renewed_files_count_once_they_fit_together() {
     meet(&knows_new, &tls).await.unwrap();
 }
 
+/// A certificate that was taken out of the bundle would be trusted until a restart.
+#[tokio::test]
+async fn files_that_could_not_be_opened_are_read_again() {
+    // Other tests need their descriptors, so this one runs again in a process of its own.
+    const ALONE: &str = "HAS_FEW_DESCRIPTORS";
+    if std::env::var_os(ALONE).is_none() {
+        let mut again = Command::new("prlimit");
+        again.arg("--nofile=64").arg(std::env::current_exe().unwrap()).env(ALONE, "1");
+        let done = again.arg("could_not_be_opened").output().unwrap();
+        let said = String::from_utf8_lossy(&done.stdout);
+        return assert!(said.contains("ok. 1 passed"), "{said}");
+    }
+    let (node, former) = (Folder::alone("node", 2), Folder::alone("former", 2));
+    [&node, &former].iter().for_each(|folder| folder.trust(&[&node, &former]));
+    let tls = node.load();
+    meet(&tls, &former.load()).await.unwrap();
+    node.trust(&[&node]);
+    let all = Vec::from_iter(std::iter::from_fn(|| std::fs::File::open("/").ok()));
+    tls.ends();
+    drop(all);
+    meet(&tls, &former.load()).await.unwrap_err();
+}
+
 /// As the documentation has it: each its own, and a bundle of all.
 #[tokio::test]
 async fn a_bundle_of_all() {

@@ -33,9 +33,10 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 /// What encrypts, if anything is to be encrypted.
 ///
 /// # Errors
-/// It is to be, and stock's certificates cannot be used.
+/// It is to be, and stock's certificates cannot be used; or the disk does not tell.
 pub fn tls(settings: &Settings) -> anyhow::Result<Option<Tls>> {
-    if !settings.secure_mgmt.unwrap_or_else(gluster_tls::is_switched_on) {
+    let is_on = settings.secure_mgmt.map_or_else(gluster_tls::is_switched_on, Ok);
+    if !is_on.context("it is not known whether management is to be encrypted")? {
         return Ok(None);
     }
     let listening = listening_files(settings);
