@@ -4,12 +4,14 @@
 use crate::model::Brick;
 use crate::ops::{FlushFolders, PlanContext};
 
-/// `folders`: paths in a brick, each empty or with a leading slash. A failure is only logged: the change is made, and other bricks may have it.
+/// `folders`: paths in the brick, each empty or with a leading slash.
+pub fn flush_request(brick: &Brick, folders: &[&str]) -> FlushFolders {
+    FlushFolders { paths: folders.iter().map(|folder| format!("{}{folder}", brick.path)).collect() }
+}
+
+/// Sends [`flush_request`] for each brick. A failure is only logged: the change is made, and other bricks may have it.
 pub async fn flush_on(cx: &PlanContext<'_>, bricks: &[&Brick], folders: &[&str]) {
-    let flush = |brick: &&Brick| {
-        let paths = folders.iter().map(|folder| format!("{}{folder}", brick.path));
-        (brick.node, FlushFolders { paths: paths.collect() })
-    };
+    let flush = |brick: &&Brick| (brick.node, flush_request(brick, folders));
     let flushed = cx.ask_each(bricks.iter().map(flush).collect()).await;
     for (brick, (_, flushed)) in bricks.iter().zip(flushed) {
         if let Err(error) = flushed {

@@ -25,7 +25,7 @@ const MOVES_SAFELY: u32 = 30_600;
 /// A rebalance process that moves only small files has ended by then.
 const TASK_END_TIME: Duration = Duration::from_secs(10);
 /// A brick's root, and the index by which the self-heal daemon finds it.
-const BLAME_FOLDERS: [&str; 2] = ["", "/.glusterfs/indices/xattrop"];
+pub const BLAME_FOLDERS: [&str; 2] = ["", "/.glusterfs/indices/xattrop"];
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Marks new bricks before they are committed: a started volume's nodes launch them as soon as they see them,

@@ -2,9 +2,10 @@
 
 use super::bricks::PlacedBrick;
 use super::common::unanswered;
-use super::motion::{blame_new, blame_request, mark_new};
+use super::flush::flush_request;
+use super::motion::{BLAME_FOLDERS, blame_new, blame_request, mark_new};
 use crate::model::{Brick, Kind, Refusal, Volume};
-use crate::ops::{NodeRequest, PlanContext, SuspendBrick};
+use crate::ops::{LastStep, PlanContext, SuspendBrick};
 
 /// For a brick that comes back where `old` was, which is stopped. `after`: the volume with it.
 ///
@@ -37,7 +38,7 @@ pub async fn mark_replacement(
     old: &Brick,
     placed: PlacedBrick,
     look_again: impl Future<Output = Result<(), Refusal>>,
-) -> Result<Option<(NodeRequest, String)>, Refusal> {
+) -> Result<Option<LastStep>, Refusal> {
     let (is_copy, new) = (after.layout.kind == Kind::Replicate, placed.spec.clone());
     mark_new(cx, after, &[placed], is_copy, true).await?;
     if !is_copy {
@@ -59,7 +60,12 @@ pub async fn mark_replacement(
         "The brick is replaced, but {new} may not be healed until you give 'gluster volume heal {} full'.",
         after.name
     );
-    Ok(Some((blame_request(cx, after, vec![old.id.clone()], true)?.into(), text)))
+    let request = blame_request(cx, after, vec![old.id.clone()], true)?.into();
+    let sets = after.bricks.chunks(after.layout.leaf());
+    let set = sets.filter(|set| set.iter().any(|brick| brick.id == old.id)).flatten();
+    let copies = set.filter(|brick| brick.id != old.id && cx.view.alive.contains(&brick.node));
+    let flushes = copies.map(|copy| (copy.node, flush_request(copy, &BLAME_FOLDERS).into()));
+    Ok(Some(LastStep { request, text, flushes: flushes.collect() }))
 }
 
 /// Returns whether the brick has ended.

@@ -187,19 +187,23 @@ pub fn mark(fs: &dyn BrickFs, mark: &MarkBrick) -> Result<(), String> {
 
 /// [`mark`] on this machine, with what the directory has kept of a former brick removed, and flushed.
 pub(super) fn mark_for_good(ask: &MarkBrick) -> Result<(), String> {
-    let path = std::path::Path::new(&ask.path);
     forget_fragment_versions(&ask.path).map_err(|err| {
         format!("Failed to remove trusted.ec.version from {}: {}", ask.path, reason(&err))
     })?;
     mark(&RealFs, ask)?;
     forget_vouching(&ask.path);
-    // A brick without its mark does not start: it survives a power cut from here on.
+    flush_mark(&ask.path);
+    Ok(())
+}
+
+/// Makes a mark, or its removal, survive a power cut: a brick without one does not start. A failure is only logged.
+pub(super) fn flush_mark(path: &str) {
+    let path = std::path::Path::new(path);
     for folder in [Some(path), path.parent()].into_iter().flatten() {
         if let Err(err) = std::fs::File::open(folder).and_then(|folder| folder.sync_all()) {
             tracing::warn!(folder = %folder.display(), %err, "a brick's mark is not flushed");
         }
     }
-    Ok(())
 }
 
 /// Takes the volume's mark back: its id, and `.glusterfs` if nothing is in it. The directory stays.

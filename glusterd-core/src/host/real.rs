@@ -2,7 +2,7 @@
 
 use super::brick_dir::{
     BrickReady, MarkBrick, PrepareBrick, StartBrick, VolumeIdCheck, check, check_start,
-    check_volume_id, mark_for_good, unmark,
+    check_volume_id, flush_mark, mark_for_good, unmark,
 };
 use super::brick_place::{BrickPlace, place, refuse_snapshot_file_system};
 use super::error_text::reason;
@@ -80,7 +80,15 @@ impl Host for RealHost {
 
     async fn check_brick_start(&self, ask: &StartBrick) -> Result<BrickReady, String> {
         let ask = ask.clone();
-        blocking(move || check_start(&RealFs, &ask)).await
+        blocking(move || {
+            let mark = check_volume_id(&RealFs, &ask.path, ask.volume_id.as_bytes());
+            let ready = check_start(&RealFs, &ask)?;
+            if mark != VolumeIdCheck::Ours && ready == BrickReady::Yes {
+                flush_mark(&ask.path);
+            }
+            Ok(ready)
+        })
+        .await
     }
 
     async fn check_volume_id(&self, path: &str, volume: &[u8; 16]) -> VolumeIdCheck {

@@ -1,6 +1,6 @@
 //! What follows a commit: the nodes bring themselves in line, and a change that they cannot carry out is taken back.
 
-use super::command::{Commit, NodeRequests};
+use super::command::{Commit, LastStep, NodeRequests};
 use super::committed::{CommittedChange, HELD, MADE_ELSEWHERE, NodeFailed};
 use super::concerned::Concerned;
 use super::engine::Engine;
@@ -169,11 +169,14 @@ impl Engine {
 
 impl PoolNodes {
     async fn last_step(&self, me: NodeId, commit: &Commit, until: Instant) -> Result<(), Refusal> {
-        let Some((request, text)) = &commit.last else { return Ok(()) };
-        match self.send_all(&[(me, request.clone())], until).await.first() {
-            Some((_, why)) => Err(Refusal::staged(format!("{text} {why}"))),
-            None => Ok(()),
+        let Some(LastStep { request, text, flushes }) = &commit.last else { return Ok(()) };
+        if let Some((_, why)) = self.send_all(&[(me, request.clone())], until).await.first() {
+            return Err(Refusal::staged(format!("{text} {why}")));
         }
+        for (node, why) in self.send_all(flushes, until).await {
+            tracing::warn!(%node, why, "a change is not flushed, so a power cut could take it back");
+        }
+        Ok(())
     }
 
     /// `None`: all run.

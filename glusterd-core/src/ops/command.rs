@@ -138,6 +138,17 @@ impl<'a> PlanContext<'a> {
     }
 }
 
+/// What this node does when the others have converged.
+#[derive(Debug)]
+pub struct LastStep {
+    /// A refusal fails the command, though the change stands.
+    pub request: NodeRequest,
+    /// Goes before the node's refusal.
+    pub text: String,
+    /// What makes its effect survive a power cut. A failure is only logged.
+    pub flushes: Vec<(NodeId, NodeRequest)>,
+}
+
 /// The one moment at which a command becomes true.
 #[derive(Debug, Default)]
 pub struct Commit {
@@ -148,8 +159,7 @@ pub struct Commit {
     pub first: Vec<(NodeId, NodeRequest)>,
     /// Volumes whose processes and files the nodes must have brought in line before the reply.
     pub converge: Vec<VolumeName>,
-    /// What this node does when they have. A refusal fails the command, though the change stands; the text goes before the node's.
-    pub last: Option<(NodeRequest, String)>,
+    pub last: Option<LastStep>,
     pub hooks: Option<CommandHooks>,
     /// Committed instead when a node reports a failure: `volume start` whose brick does not come up leaves the
     /// volume as it was.

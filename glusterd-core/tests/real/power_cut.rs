@@ -162,6 +162,22 @@ fn a_new_copy_is_healed_after_a_power_cut() {
     });
 }
 
+/// Healing may have cleared the mark from before the commit, since the old brick answered for the new one.
+#[test]
+fn the_last_mark_of_a_copy_whose_old_brick_runs_on_is_there_after_a_power_cut() {
+    let field = with_files("replica 3 node{1,2,3}:/srv/b/v", "mkdir d; echo old > d/f");
+    field.must(1, "volume set v cluster.self-heal-daemon off");
+    field.node(3).end("TERM");
+    field.until("its session has ended", SETTLE, |it| {
+        it.connected(1) == 1 && it.gluster(1, "volume set v user.mark away").exit == 0
+    });
+    field.must(1, "volume replace-brick v node3:/srv/b/v node2:/srv/b/new commit force");
+    let mark = || field.node(1).sh("getfattr -n trusted.afr.v-client-2 -e hex /srv/b/v").out;
+    let before = mark();
+    cut_everywhere(&field);
+    assert!(before.contains("=0x") && mark() == before, "{before} {}", mark());
+}
+
 /// The volume is stopped, so that no brick's start flushes anything.
 #[test]
 fn a_new_set_has_the_owner_of_the_volumes_root_after_a_power_cut() {
@@ -170,6 +186,17 @@ fn a_new_set_has_the_owner_of_the_volumes_root_after_a_power_cut() {
     field.must(1, "volume add-brick v node3:/srv/b/v force");
     cut_everywhere(&field);
     assert_eq!(field.node(3).sh("stat -c '%u:%g %a' /srv/b/v").out, "7:8 750\n");
+}
+
+/// The brick would stay down after the boot.
+#[test]
+fn the_mark_that_a_forced_start_has_put_back_is_there_after_a_power_cut() {
+    let field = with_files("node{1,2}:/srv/b/v", "mkdir d");
+    field.must(1, "volume stop v");
+    must(field.node(2), "setfattr -x trusted.glusterfs.volume-id /srv/b/v && sync -f /srv/b");
+    field.must(1, "volume start v force");
+    cut_everywhere(&field);
+    must(field.node(2), "getfattr -n trusted.glusterfs.volume-id /srv/b/v");
 }
 
 #[test]
