@@ -30,6 +30,8 @@ struct RestartNote {
     remounted: Remounted,
     /// The former working directory had peers or volumes.
     was_used: bool,
+    /// Where the process stood. A daemon in the foreground may have settings that name files from there.
+    current_dir: Option<String>,
 }
 
 /// How the program was started.
@@ -86,19 +88,25 @@ fn is_used(workdir: &Path) -> bool {
 /// be a new one or end later bricks.
 ///
 /// # Errors
-/// The mount table cannot be read.
+/// The process cannot change its folder, or how it takes signals.
 pub fn await_files(workdir: &Path) -> io::Result<()> {
     let note = std::env::var(NOTE).ok().and_then(|text| serde_json::from_str(&text).ok());
     let own = note.filter(|note: &RestartNote| note.pid == std::process::id());
-    let Some(RestartNote { remounted, was_used, .. }) = own else { return Ok(()) };
-    // The folder of the first start was needed for the command line alone.
+    let Some(RestartNote { remounted, was_used, current_dir, .. }) = own else { return Ok(()) };
+    // A process that stands in a file system keeps it from being unmounted.
     std::env::set_current_dir("/")?;
+    await_mount(workdir, &remounted, was_used)?;
+    let _it_has_gone = current_dir.map(std::env::set_current_dir);
+    Ok(())
+}
+
+fn await_mount(workdir: &Path, remounted: &Remounted, was_used: bool) -> io::Result<()> {
     let folder = &remounted.path;
     tracing::warn!(
         folder,
         "a file system was mounted or unmounted there, so glusterd has begun anew"
     );
-    let mut mounts = RemountWatch::new()?;
+    let mut mounts = repeated(RemountWatch::new);
     let has_files = || has_node(workdir) && has_entry(Path::new(folder));
     if !was_used || !remounted.is_unmounted && has_files() {
         return Ok(());
@@ -110,9 +118,9 @@ pub fn await_files(workdir: &Path) -> io::Result<()> {
     );
     tracing::error!(critical = true, "{why}");
     show(&why);
-    while remounted.lasts()? || !has_files() {
+    while repeated(|| remounted.lasts()) || !has_files() {
         // Files that come without a mount may be half of a copy.
-        while !mounts.await_change(LOOK_PAUSE)? {}
+        while !repeated(|| mounts.await_change(LOOK_PAUSE)) {}
     }
     Ok(())
 }
@@ -120,20 +128,20 @@ pub fn await_files(workdir: &Path) -> io::Result<()> {
 /// Watches in a thread of its own until the daemon stops. `mounts`: from before the working directory was read.
 pub fn watch(settings: &Settings, mounts: RemountWatch, restart: Restart, lifecycle: Lifecycle) {
     let (workdir, has_parent) = (settings.workdir.clone(), !settings.foreground);
-    let work = move || match first_remounted(&workdir, mounts) {
-        Ok(_) if lifecycle.stop.is_cancelled() => {}
-        Ok(note) => {
-            if has_parent {
-                // The program that begins anew has no way to tell it, and it would wait for ever.
-                let _it_has_gone = lifecycle.ready.signal();
-            }
-            let error = restart.exec(&serde_json::to_string(&note).unwrap_or_default());
-            let folder = note.remounted.path;
-            tracing::error!(critical = true, folder, %error, "another file system is there, and glusterd cannot begin anew");
-            lifecycle.log.flush();
-            std::process::exit(1);
+    let work = move || {
+        let note = first_remounted(&workdir, mounts);
+        if lifecycle.stop.is_cancelled() {
+            return;
         }
-        Err(error) => not_watched(&error),
+        if has_parent {
+            // The program that begins anew has no way to tell it, and it would wait for ever.
+            let _it_has_gone = lifecycle.ready.signal();
+        }
+        let error = restart.exec(&serde_json::to_string(&note).unwrap_or_default());
+        let folder = note.remounted.path;
+        tracing::error!(critical = true, folder, %error, "another file system is there, and glusterd cannot begin anew");
+        lifecycle.log.flush();
+        std::process::exit(1);
     };
     if let Err(error) = std::thread::Builder::new().name("glusterd-mounts".into()).spawn(work) {
         not_watched(&error);
@@ -145,15 +153,31 @@ pub fn not_watched(error: &io::Error) {
 }
 
 /// Waits for it.
-fn first_remounted(workdir: &Path, mut mounts: RemountWatch) -> io::Result<RestartNote> {
+fn first_remounted(workdir: &Path, mut mounts: RemountWatch) -> RestartNote {
     let (folders, mut was_used) = (watched(workdir), false);
     loop {
         // It counts only if the folder turns out to be the same afterwards.
         let is_used_now = was_used || is_used(workdir);
-        if let Some(remounted) = mounts.first_remounted(&folders)? {
-            return Ok(RestartNote { pid: std::process::id(), remounted, was_used });
+        if let Some(remounted) = repeated(|| mounts.first_remounted(&folders)) {
+            let current_dir = std::env::current_dir().ok().and_then(|it| Some(it.to_str()?.into()));
+            return RestartNote { pid: std::process::id(), remounted, was_used, current_dir };
         }
         was_used = is_used_now;
-        while !mounts.await_change(LOOK_PAUSE)? && was_used {}
+        while !repeated(|| mounts.await_change(LOOK_PAUSE)) && was_used {}
+    }
+}
+
+/// The table was read at the first start, so a failure is one that passes, as a shortage of descriptors.
+fn repeated<T>(mut look: impl FnMut() -> io::Result<T>) -> T {
+    let mut is_logged = false;
+    loop {
+        match look() {
+            Ok(found) => return found,
+            Err(error) if !std::mem::replace(&mut is_logged, true) => {
+                tracing::warn!(%error, "the mount table cannot be read, which is tried again")
+            }
+            Err(_) => {}
+        }
+        std::thread::sleep(LOOK_PAUSE);
     }
 }

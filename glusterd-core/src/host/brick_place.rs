@@ -77,7 +77,7 @@ pub(super) fn place(path: &str) -> io::Result<BrickPlace> {
     let root = mount_root(&RealFs, path)?;
     let (contents, former_file) = former_contents(path)?;
     let is_vouched = contents == FormerContents::Data && former_file.is_none();
-    let former_id = former_id(path);
+    let former_id = former_id(path)?;
     let has_files = former_file.is_some() || is_vouched;
     let (blamed, blame_doubt) = if has_files { blamed_copies(path)? } else { Default::default() };
     Ok(BrickPlace {
@@ -87,8 +87,8 @@ pub(super) fn place(path: &str) -> io::Result<BrickPlace> {
         warning: None,
         former_file,
         contents,
-        has_fragments: has_files.then(|| has_fragments(path)).flatten(),
-        is_vouched_without_data: is_vouched && !may_have_data(path),
+        has_fragments: if has_files { has_fragments(path)? } else { None },
+        is_vouched_without_data: is_vouched && !may_have_data(path)?,
         former_number: former_id.as_ref().and_then(|id| id.rsplit_once("-client-")?.1.parse().ok()),
         former_id,
         blamed,

@@ -2,7 +2,9 @@
 //!
 //! Only `/proc` is read: a mount itself may hang.
 
+use super::proc_files::{ids_named, open_paths};
 use super::process::{Process, look};
+use super::shortage::{ResourceShortage, unless_short};
 use super::tcp_table::{TcpSocket, tcp_sockets};
 use crate::model::daemon_port;
 use std::net::IpAddr;
@@ -25,25 +27,27 @@ pub struct ClientMount {
 }
 
 /// Those of this user and this network namespace that get their volfile by TCP; none if the kernel does not tell.
-pub(super) fn client_mounts() -> Vec<ClientMount> {
+pub(super) fn client_mounts() -> Result<Vec<ClientMount>, ResourceShortage> {
     let network = |process: &str| std::fs::read_link(format!("/proc/{process}/ns/net")).ok();
-    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
-    // The name is read first: reading the arguments of any process may wait for its memory.
-    let is_client = |pid: &i32| {
-        std::fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name == "glusterfs\n")
-            && network(&pid.to_string()) == network("self")
-    };
-    let mounts: Vec<_> =
-        pids.filter(is_client).filter_map(|pid| mount_of(&look(pid).ok()??)).collect();
-    let Some(Ok(sockets)) = (!mounts.is_empty()).then(tcp_sockets) else { return Vec::new() };
-    let connected = |(mount, port): (ClientMount, u16)| {
-        let files = open_files(mount.pid);
+    let mut mounts = Vec::new();
+    for pid in ids_named("/proc", "glusterfs")? {
+        if network(&pid.to_string()) == network("self") {
+            mounts.extend(look(pid)?.as_ref().and_then(mount_of));
+        }
+    }
+    if mounts.is_empty() {
+        return Ok(Vec::new());
+    }
+    let Ok(sockets) = unless_short(tcp_sockets())? else { return Ok(Vec::new()) };
+    let mut clients = Vec::new();
+    for (mount, port) in mounts {
+        let files = Vec::from_iter(open_paths(mount.pid)?.map(|it| it.display().to_string()));
         // A mount with `auto_unmount` has a second process with the same arguments, which only waits for the end of the first.
-        let is_client = files.iter().any(|file| file == FUSE);
-        is_client.then(|| ClientMount { daemon: daemon_of(&files, port, &sockets), ..mount })
-    };
-    mounts.into_iter().filter_map(connected).collect()
+        if files.iter().any(|file| file == FUSE) {
+            clients.push(ClientMount { daemon: daemon_of(&files, port, &sockets), ..mount });
+        }
+    }
+    Ok(clients)
 }
 
 /// With the port of its daemons. `None`: the process is no such mount.
@@ -64,13 +68,6 @@ fn mount_of(process: &Process) -> Option<(ClientMount, u16)> {
     let (volume, server) = (volume.trim_end_matches(".tcp").to_owned(), server.to_owned());
     let mount = ClientMount { pid: process.pid, folder, volume, server, daemon: None };
     Some((mount, port.unwrap_or_else(daemon_port)))
-}
-
-/// As the kernel names them.
-fn open_files(pid: i32) -> Vec<String> {
-    let entries = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-    let targets = entries.filter_map(|entry| std::fs::read_link(entry.path()).ok());
-    targets.map(|target| target.to_string_lossy().into_owned()).collect()
 }
 
 fn daemon_of(files: &[String], port: u16, sockets: &[TcpSocket]) -> Option<IpAddr> {

@@ -244,8 +244,9 @@ impl Host for FakeHost {
         }
     }
 
-    async fn brick_processes(&self) -> Vec<Process> {
-        self.state.lock().processes.values().filter(|it| it.has("--brick-port")).cloned().collect()
+    async fn processes_named(&self, program: &'static str) -> Vec<Process> {
+        let is_named = |it: &&Process| it.args.first().is_some_and(|own| own.ends_with(program));
+        self.state.lock().processes.values().filter(is_named).cloned().collect()
     }
 
     async fn holds_open(&self, pid: i32, path: &str) -> bool {

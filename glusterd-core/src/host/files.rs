@@ -9,6 +9,17 @@ use uuid::Uuid;
 
 /// The kernel's own bound (XATTR_SIZE_MAX).
 const XATTR_BYTES_MAX: usize = 64 << 10;
+/// Entries of one folder that are listed; ours hold one per volume or brick.
+const ENTRIES_MAX: usize = 100_000;
+
+/// The names in a folder, in byte order.
+pub(super) fn list(path: &str) -> io::Result<Vec<String>> {
+    let entries = std::fs::read_dir(path)?.take(ENTRIES_MAX);
+    let mut names =
+        Vec::from_iter(entries.filter_map(|it| it.ok()?.file_name().into_string().ok()));
+    names.sort_unstable();
+    Ok(names)
+}
 
 /// The inode's number and its time of birth in nanoseconds; where the file system has no such times, its own id instead.
 pub(super) fn identity(path: &str) -> io::Result<String> {

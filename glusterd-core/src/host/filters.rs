@@ -5,6 +5,7 @@
 //!
 //! Facts: the folder, and that a filter's failure stops nothing, glusterd-volgen.c:925 (v10.3).
 
+use super::shortage::block_in_shortage;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fs;
@@ -35,7 +36,7 @@ impl VolfileFilters {
         VolfileFilters { folder: Some(folder.into()), timeout: FILTER_TIMEOUT, ..Self::default() }
     }
 
-    /// The volfile at `path` after all filters, in the order of their names. It blocks. A filter that cannot be run or does not
+    /// The volfile at `path` after all filters, in the order of their names. It blocks, also while descriptors have run out. A filter that cannot be run or does not
     /// end changes nothing, and is named in the log.
     pub fn apply(&self, path: &Path, mut text: String) -> String {
         for program in self.programs() {
@@ -52,7 +53,10 @@ impl VolfileFilters {
 
     fn programs(&self) -> Vec<PathBuf> {
         let is_program = |about: fs::Metadata| about.is_file() && about.mode() & 0o111 != 0;
-        let entries = self.folder.iter().flat_map(fs::read_dir).flatten().flatten();
+        // Where there is no such folder, no descriptor is waited for.
+        let folder = self.folder.iter().filter(|folder| folder.is_dir());
+        let entries =
+            folder.flat_map(|it| block_in_shortage(|| fs::read_dir(it))).flatten().flatten();
         let mut paths: Vec<_> = entries.map(|entry| entry.path()).collect();
         paths.retain(|path| path.metadata().is_ok_and(is_program));
         paths.sort();
@@ -66,15 +70,17 @@ impl VolfileFilters {
         // Where one disk is full, the other may have room.
         let (_folder, copy) = copy_below(&std::env::temp_dir(), path, text)
             .or_else(|_| copy_below(Path::new("/run"), path, text))?;
-        let begun = Instant::now();
         // `timeout` ends the filter's children as well.
-        let status = Command::new("timeout")
+        let mut filter = Command::new("timeout");
+        filter
             .args(["--signal=KILL", &self.timeout.as_secs().to_string()])
             .args([program, &copy])
             .stdin(Stdio::null())
             .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .status()?;
+            .stderr(Stdio::null());
+        let mut running = block_in_shortage(|| filter.spawn())?;
+        let begun = Instant::now();
+        let status = running.wait()?;
         if !status.success() && begun.elapsed() >= self.timeout {
             self.timed_out.lock().insert(program.to_owned(), Instant::now());
             return Err(io::ErrorKind::TimedOut.into());
@@ -82,7 +88,7 @@ impl VolfileFilters {
         if !status.success() {
             warn!(filter = %program.display(), volfile = %path.display(), %status, "a filter has failed");
         }
-        let changed = fs::read_to_string(&copy)?;
+        let changed = block_in_shortage(|| fs::read_to_string(&copy))?;
         if changed.trim().is_empty() {
             return Err(io::Error::other("it has left an empty file"));
         }
@@ -97,7 +103,7 @@ fn copy_below(place: &Path, path: &Path, text: &str) -> io::Result<(TempDir, Pat
         tempfile::Builder::new().prefix("filter").permissions(private).tempdir_in(place)?;
     let copy = folder.path().join(path.strip_prefix("/").unwrap_or(path));
     fs::create_dir_all(copy.parent().unwrap_or(&copy))?;
-    fs::write(&copy, text)?;
+    block_in_shortage(|| fs::write(&copy, text))?;
     Ok((folder, copy))
 }
 

@@ -4,6 +4,7 @@
 //! however old it is, since no other copy has a mark against it.
 
 use super::reason;
+use super::shortage::unless_short;
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsStr;
@@ -40,11 +41,11 @@ pub enum FormerContents {
 /// The contents of `brick`, and the name of a file or folder that a volume has made there unless an administrator vouches for them.
 pub(super) fn former_contents(brick: &str) -> io::Result<(FormerContents, Option<String>)> {
     Ok(match file_of_volume(brick, None)? {
-        None if has_links(brick) && !is_vouched_for(brick) => (FormerContents::Links, None),
+        None if has_links(brick)? && !is_vouched_for(brick) => (FormerContents::Links, None),
         None => (FormerContents::Nothing, None),
         Some(_) if is_vouched_for(brick) => (FormerContents::Data, None),
         file if was_emptied(brick)? => (FormerContents::Links, file),
-        file if may_have_data(brick) => (FormerContents::Data, file),
+        file if may_have_data(brick)? => (FormerContents::Data, file),
         file => (FormerContents::Names, file),
     })
 }
@@ -70,71 +71,108 @@ impl<'a> NotedBrick<'a> {
     }
 }
 
-/// The brick id under which the folder has run last. `None`: it has no note that can be read.
-pub(super) fn former_id(brick: &str) -> Option<String> {
-    let note = super::files::read(&format!("{brick}/{BRICK_ID_FILE}"), BRICK_ID_BYTES_MAX).ok()?;
-    NotedBrick::parse(&String::from_utf8_lossy(&note)).map(|noted| noted.id.to_owned())
+/// `None`: there is no such thing to read, as with a name that is too long.
+///
+/// # Errors
+/// The disk fails, or descriptors or memory have run out. A guard must not take that for an empty folder.
+fn if_there<T>(read: io::Result<T>) -> io::Result<Option<T>> {
+    match unless_short(read)? {
+        Err(error)
+            if matches!(
+                Errno::from_io_error(&error),
+                Some(Errno::IO | Errno::UCLEAN | Errno::BADMSG)
+            ) =>
+        {
+            Err(error)
+        }
+        read => Ok(read.ok()),
+    }
+}
+
+/// The brick id under which the folder has run last. `None`: it has no note.
+pub(super) fn former_id(brick: &str) -> io::Result<Option<String>> {
+    let read = super::files::read(&format!("{brick}/{BRICK_ID_FILE}"), BRICK_ID_BYTES_MAX);
+    let note = if_there(read)?.unwrap_or_default();
+    Ok(NotedBrick::parse(&String::from_utf8_lossy(&note)).map(|noted| noted.id.to_owned()))
 }
 
 /// Each file has a hard link `.glusterfs/XX/YY/GFID`; folders have symbolic ones. Looks into up to [`ENTRIES_MAX`] folders `YY`.
-fn has_links(brick: &str) -> bool {
-    let entries = |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten();
-    let below = |folder| entries(folder).filter(|it| it.file_name().len() == 2).map(|it| it.path());
-    let folders = below(Path::new(brick).join(".glusterfs")).flat_map(below).take(ENTRIES_MAX);
-    folders.flat_map(entries).any(|it| it.file_type().is_ok_and(|kind| kind.is_file()))
+fn has_links(brick: &str) -> io::Result<bool> {
+    let entries = |folder| if_there(std::fs::read_dir(folder)).map(|it| it.into_iter().flatten());
+    let below = |folder: PathBuf| -> io::Result<Vec<PathBuf>> {
+        let all = entries(folder)?.take(ENTRIES_MAX).collect::<io::Result<Vec<_>>>()?;
+        Ok(all.iter().filter(|it| it.file_name().len() == 2).map(|it| it.path()).collect())
+    };
+    let mut left = ENTRIES_MAX;
+    for upper in below(Path::new(brick).join(".glusterfs"))? {
+        for lower in below(upper)? {
+            for entry in entries(lower)? {
+                if if_there(entry?.file_type())?.is_some_and(|kind| kind.is_file()) {
+                    return Ok(true);
+                }
+            }
+            left -= 1;
+            if left == 0 {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(false)
 }
 
 /// Whether the first file with data is a fragment, which has the shape of its set noted from its creation on. `None`: no file that a volume has made was found.
-pub(super) fn has_fragments(brick: &str) -> Option<bool> {
-    let file = first_with_data(brick).ok()?;
-    if !has_id(brick, &file).ok()? {
-        return None;
+pub(super) fn has_fragments(brick: &str) -> io::Result<Option<bool>> {
+    let DataSearch::Found(file) = first_with_data(brick)? else { return Ok(None) };
+    if if_there(has_id(brick, &file))? != Some(true) {
+        return Ok(None);
     }
     match rustix::fs::lgetxattr(&file, "trusted.ec.config", &mut [0; 8]) {
-        Ok(_) => Some(true),
-        Err(Errno::NODATA) => Some(false),
-        Err(_) => None,
+        Err(Errno::NODATA) => Ok(Some(false)),
+        read => if_there(read.map(|_| true).map_err(io::Error::from)),
     }
 }
 
-pub(super) fn may_have_data(brick: &str) -> bool {
-    first_with_data(brick) != Err(DataSearch::NoData)
+pub(super) fn may_have_data(brick: &str) -> io::Result<bool> {
+    Ok(first_with_data(brick)? != DataSearch::NoData)
 }
 
-/// How a search for data ends that finds none.
+/// How a search for data ends.
 #[derive(PartialEq, Eq)]
 enum DataSearch {
+    Found(PathBuf),
     NoData,
     /// It has passed too many folders and links, and no file.
     GivenUp,
 }
 
 /// Looks at up to [`ENTRIES_MAX`] files, and follows no link. It enters each folder at once, since a root may have thousands of them.
-fn first_with_data(brick: &str) -> Result<PathBuf, DataSearch> {
-    let mut open = Vec::from_iter(std::fs::read_dir(brick));
+fn first_with_data(brick: &str) -> io::Result<DataSearch> {
+    let mut open = Vec::from_iter(if_there(std::fs::read_dir(brick))?);
     let (mut empty_files, mut passed) = (0, 0);
     while let Some(folder) = open.last_mut() {
-        let Some(Ok(entry)) = folder.next() else {
+        let Some(entry) = if_there(folder.next().transpose())?.flatten() else {
             open.pop();
             continue;
         };
         if !is_of_volume(&entry.file_name()) {
             continue;
         }
-        match entry.metadata() {
-            Ok(about) if about.is_file() && about.len() > 0 => return Ok(entry.path()),
-            Ok(about) if about.is_file() => empty_files += 1,
-            Ok(about) if about.is_dir() && open.len() < DEPTH_MAX => {
+        match if_there(entry.metadata())? {
+            Some(about) if about.is_file() && about.len() > 0 => {
+                return Ok(DataSearch::Found(entry.path()));
+            }
+            Some(about) if about.is_file() => empty_files += 1,
+            Some(about) if about.is_dir() && open.len() < DEPTH_MAX => {
                 passed += 1;
-                open.extend(std::fs::read_dir(entry.path()));
+                open.extend(if_there(std::fs::read_dir(entry.path()))?);
             }
             _ => passed += 1,
         }
         if empty_files == ENTRIES_MAX || passed == PASSED_MAX {
-            return Err(if empty_files == 0 { DataSearch::GivenUp } else { DataSearch::NoData });
+            return Ok(if empty_files == 0 { DataSearch::GivenUp } else { DataSearch::NoData });
         }
     }
-    Err(DataSearch::NoData)
+    Ok(DataSearch::NoData)
 }
 
 /// The name of a file or folder in `folder` that a volume has made, other than `but`.
@@ -269,10 +307,10 @@ mod tests {
             }
         };
         fill("");
-        assert!(!may_have_data(root));
+        assert!(!may_have_data(root).unwrap());
         fill("text");
         (0..100).for_each(|mark| std::fs::write(format!("{root}/mark{mark}"), "").unwrap());
-        assert!(may_have_data(root));
+        assert!(may_have_data(root).unwrap());
     }
 
     /// A path that is too long stands for a disk that fails.

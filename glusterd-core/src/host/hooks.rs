@@ -5,6 +5,7 @@
 //! nobody may run them while the command service is blocked.
 
 use super::Host;
+use super::shortage::{ResourceShortage, outlast_shortage, outlast_shortage_of, unless_short};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -150,26 +151,26 @@ impl HookQueue {
 }
 
 /// Names of the folder's scripts in byte order. No folder, no scripts.
-pub(super) fn scripts(folder: &str) -> Vec<String> {
-    let Ok(entries) = std::fs::read_dir(folder) else { return Vec::new() };
-    let mut names: Vec<String> = entries
-        .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
-        .filter(|name| is_script(name))
-        .take(SCRIPTS_MAX)
-        .collect();
-    names.sort_unstable();
-    names
+fn scripts(folder: &str) -> Result<Vec<String>, ResourceShortage> {
+    let mut names = unless_short(super::files::list(folder))?.unwrap_or_default();
+    names.retain(|name| is_script(name));
+    names.truncate(SCRIPTS_MAX);
+    Ok(names)
 }
 
 /// Runs those in `folder` one after the other, and logs how each has ended.
 pub(super) async fn run_scripts(folder: String, run: &HookRun, env: &[(String, String)]) {
     let listed = folder.clone();
-    for name in super::files::blocking(move || scripts(&listed)).await {
+    for name in outlast_shortage(move || scripts(&listed)).await {
         let script =
             super::process::Command::new(format!("{folder}/{name}")).args(run.args.iter().cloned());
         // Stock's words, for whoever waits for them in the log.
         let said = format!("script: {} {}", script.program, script.args.join(" "));
-        match super::process::run(&script, env, SCRIPT_BOUND).await {
+        match outlast_shortage_of(|| async {
+            unless_short(super::process::run(&script, env, SCRIPT_BOUND).await)
+        })
+        .await
+        {
             Ok(exit) if exit.is_success() => tracing::info!("Ran {said}"),
             Ok(exit) => tracing::error!(?exit, "Failed to execute {said}"),
             Err(err) => tracing::error!(%err, "Failed to execute {said}"),

@@ -2,7 +2,9 @@
 
 use super::Host;
 use super::files::blocking;
+use super::proc_files::ids_named;
 use super::process::{Process, look, look_by_pid_file};
+use super::shortage::{ResourceShortage, outlast_shortage_of, unless_short};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -53,54 +55,70 @@ pub async fn restore_pid_file(host: &dyn Host, pid_file: &str, pid: i32) {
     }
 }
 
-/// [`Host::brick_processes`] for a daemon with this working directory.
-pub(super) async fn find_brick_processes(work: &str) -> Vec<Process> {
+/// [`Host::processes_named`] for a daemon with this working directory.
+pub(super) async fn find_processes(program: &'static str, work: &str) -> Vec<Process> {
     let work = work.to_owned();
-    search(move || brick_processes(&work)).await
+    search(move || processes(program, &work)).await
 }
 
-async fn search<T: Send + 'static>(find: impl FnOnce() -> Vec<T> + Send + 'static) -> Vec<T> {
-    timeout(SEARCH_TIMEOUT, blocking(find)).await.unwrap_or_else(|_| {
-        tracing::warn!(
-            "a process does not show its arguments, so bricks without pid files are not looked for"
-        );
-        Vec::new()
-    })
+async fn search<T: Send + 'static>(
+    find: impl FnOnce() -> Result<Vec<T>, ResourceShortage> + Clone + Send + 'static,
+) -> Vec<T> {
+    let once = move || {
+        let found = timeout(SEARCH_TIMEOUT, blocking(find.clone()));
+        async move {
+            found.await.unwrap_or_else(|_| {
+                tracing::warn!(
+                    "a process does not show its arguments, so those without pid files are not looked for"
+                );
+                Ok(Vec::new())
+            })
+        }
+    };
+    outlast_shortage_of(once).await
 }
 
 fn folder_of(file: &str) -> &str {
     file.rsplit_once('/').map_or(file, |(folder, _)| folder)
 }
 
-/// Root's processes of bricks that see the same `folder` as this one.
-fn brick_processes(folder: &str) -> Vec<Process> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
-    let is_brick =
-        |pid: &i32| fs::read(format!("/proc/{pid}/comm")).is_ok_and(|it| it == b"glusterfsd\n");
-    let found = pids.filter(is_brick).filter_map(|pid| look(pid).ok()?);
-    found.filter(|it| it.has("--brick-port") && sees_same_folder(it.pid, folder)).collect()
+/// Root's processes of `program` that see the same `folder` as this one.
+fn processes(program: &str, folder: &str) -> Result<Vec<Process>, ResourceShortage> {
+    let mut found = Vec::new();
+    for pid in ids_named("/proc", program)? {
+        found.extend(look(pid)?.filter(|_| sees_same_folder(pid, folder)));
+    }
+    Ok(found)
 }
 
 /// The paths of the files, with the numbers that belong in them.
-fn lost(run: &str) -> Vec<(String, i32)> {
-    let lost_file = |process: Process| {
-        let file = process.option("-p").filter(|it| Path::new(it).starts_with(run))?;
-        let is_lost = !process.has("--brick-mux")
+fn lost(run: &str) -> Result<Vec<(String, i32)>, ResourceShortage> {
+    let mut lost = Vec::new();
+    for process in processes("glusterfsd", folder_of(run))? {
+        if let Some(file) = process.option("-p").filter(|it| Path::new(it).starts_with(run))
+            && process.has("--brick-port")
+            && !process.has("--brick-mux")
             && file.ends_with(".pid")
             && !file.contains("/../")
             && fs::symlink_metadata(file).is_err()
-            && !is_named_in(folder_of(file), process.pid);
-        is_lost.then(|| (file.to_owned(), process.pid))
-    };
-    brick_processes(folder_of(run)).into_iter().filter_map(lost_file).collect()
+            && !is_named_in(folder_of(file), process.pid)?
+        {
+            lost.push((file.to_owned(), process.pid));
+        }
+    }
+    Ok(lost)
 }
 
 /// A pid file has another name once its node has one.
-fn is_named_in(folder: &str, pid: i32) -> bool {
-    let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut files = files.filter(|it| it.extension().is_some_and(|ending| ending == "pid"));
-    files.any(|it| it.to_str().and_then(look_by_pid_file).is_some_and(|it| it.pid == pid))
+fn is_named_in(folder: &str, pid: i32) -> Result<bool, ResourceShortage> {
+    for entry in unless_short(fs::read_dir(folder))?.into_iter().flatten().flatten() {
+        if let Some(file) = entry.path().to_str().filter(|it| it.ends_with(".pid"))
+            && look_by_pid_file(file)?.is_some_and(|it| it.pid == pid)
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// A brick in a container has the same paths, and another daemon.

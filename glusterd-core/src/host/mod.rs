@@ -30,6 +30,7 @@ mod open_files;
 mod own_task;
 mod pid_lock;
 mod port_reservation;
+mod proc_files;
 mod process;
 mod process_group;
 mod quarantine;
@@ -38,6 +39,7 @@ mod real_brick_files;
 mod release;
 mod remount_watch;
 mod revocation_lists;
+mod shortage;
 mod snapshot;
 mod tcp_table;
 #[cfg(test)]
@@ -95,7 +97,7 @@ use uuid::Uuid;
 /// What the daemon asks of the machine it runs on.
 ///
 /// Blocking work runs on threads of its own; a brick's file system that hangs holds up the caller
-/// alone. Texts in `Err(String)` go to users as they stand.
+/// alone. Looks at processes, `read` and `list` wait while descriptors or memory have run out. Texts in `Err(String)` go to users as they stand.
 #[async_trait]
 pub trait Host: BrickFiles + fmt::Debug + Send + Sync + 'static {
     fn dirs(&self) -> &Dirs;
@@ -234,8 +236,8 @@ pub trait Host: BrickFiles + fmt::Debug + Send + Sync + 'static {
     /// Waits until no such program of the group is left, `bound` at most. `true`: none is.
     async fn group_ended(&self, group: &ProcessRef, bound: Duration) -> bool;
 
-    /// The processes of bricks that have this daemon's working directory before them; none if they are not found within seconds.
-    async fn brick_processes(&self) -> Vec<Process>;
+    /// The processes of a GlusterFS program that have this daemon's working directory before them; none if they are not found within seconds.
+    async fn processes_named(&self, program: &'static str) -> Vec<Process>;
     /// Whether the process holds `path` open: tells which process carries an attached brick.
     async fn holds_open(&self, pid: i32, path: &str) -> bool;
     /// The longest path that the process holds open and that the pid file is named after: the brick that was attached under it.

@@ -3,25 +3,26 @@
 //! Facts: a brick opens a file that it creates by its path, and any other as `.glusterfs/ab/cd/GFID`; its own files
 //! lie less deep in `.glusterfs`, or in folders with longer names, and it keeps its root open once (xlators/storage/posix, v10.3).
 
+use super::proc_files::open_paths;
+use super::shortage::ResourceShortage;
 use crate::model::dash_path;
 use std::fs;
 use std::path::Path;
 
 /// One of them, by its path in the brick or as `<gfid:GFID>`; `None` too if the process has gone.
-pub(super) fn open_file(pid: i32, brick: &str) -> Option<String> {
-    let brick = fs::canonicalize(brick).ok()?;
+pub(super) fn open_file(pid: i32, brick: &str) -> Result<Option<String>, ResourceShortage> {
+    let Ok(brick) = fs::canonicalize(brick) else { return Ok(None) };
     let mut has_own_root = false;
-    fs::read_dir(format!("/proc/{pid}/fd")).ok()?.flatten().find_map(|entry| {
-        let name = name_in_volume(fs::read_link(entry.path()).ok()?.strip_prefix(&brick).ok()?)?;
+    Ok(open_paths(pid)?.find_map(|path| {
+        let name = name_in_volume(path.strip_prefix(&brick).ok()?)?;
         (name != "/" || std::mem::replace(&mut has_own_root, true)).then_some(name)
-    })
+    }))
 }
 
 /// The root of the brick that `pid_file` is named after, if the process has it open.
-pub(super) fn open_brick(pid: i32, pid_file: &str) -> Option<String> {
-    let open = fs::read_dir(format!("/proc/{pid}/fd")).ok()?.flatten();
-    let open = open.filter_map(|entry| fs::read_link(entry.path()).ok());
-    brick_of(pid_file, open.filter_map(|path| path.into_os_string().into_string().ok()))
+pub(super) fn open_brick(pid: i32, pid_file: &str) -> Result<Option<String>, ResourceShortage> {
+    let open = open_paths(pid)?.filter_map(|path| path.into_os_string().into_string().ok());
+    Ok(brick_of(pid_file, open))
 }
 
 /// A pid file is called `HOST-PATH.pid`, with dashes for slashes, so the end of a path fits as well.
@@ -49,7 +50,7 @@ mod tests {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         let _open = [fs::File::create(&path), fs::File::open(brick.path())];
         let found = open_file(std::process::id().cast_signed(), brick.path().to_str().unwrap());
-        assert_eq!(found.as_deref(), want, "{opened}");
+        assert_eq!(found.unwrap().as_deref(), want, "{opened}");
     }
 
     #[test]
@@ -69,7 +70,7 @@ mod tests {
             fs::create_dir_all(&path).unwrap();
             let _open = [fs::File::open(&path), fs::File::open(brick.path())];
             let found = open_file(std::process::id().cast_signed(), brick.path().to_str().unwrap());
-            assert_eq!(found.as_deref(), want, "{opened}");
+            assert_eq!(found.unwrap().as_deref(), want, "{opened}");
         }
     }
 }

@@ -6,11 +6,13 @@
 //! signalled.
 
 use super::own_task::in_own_task;
+use super::proc_files::read_start;
+use super::shortage::ResourceShortage;
 use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::process::Stdio;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncReadExt, Interest};
 
@@ -21,9 +23,6 @@ const PID_FILE_MAX: u64 = 64;
 const STATUS_MAX: u64 = 4096;
 /// Of a program's mode: it runs as its owner, whoever starts it.
 const SETUID: u32 = 0o4000;
-/// A look at a pid file waits so long for a descriptor, or for memory.
-const SHORTAGE_MAX: Duration = Duration::from_secs(5);
-const SHORTAGE_PAUSE: Duration = Duration::from_millis(100);
 /// A killed program ends within this time, unless it waits in the kernel.
 const KILL_TIME: Duration = Duration::from_secs(5);
 
@@ -134,10 +133,7 @@ impl Signal {
 }
 
 /// The process with this number if it is alive, a GlusterFS program and none of another user's.
-///
-/// # Errors
-/// Descriptors or memory have run out, so it is not known.
-pub(super) fn look(pid: i32) -> io::Result<Option<Process>> {
+pub(super) fn look(pid: i32) -> Result<Option<Process>, ResourceShortage> {
     // First, since a user can make the read of his process's arguments wait for ever.
     if !is_of_own_user(pid)? {
         return Ok(None);
@@ -158,7 +154,7 @@ pub(super) fn look(pid: i32) -> io::Result<Option<Process>> {
 
 /// Whether this daemon's user started the process. Some programs that run as root for others ('sudo' while it waits for
 /// a password) have root's as their real user id too.
-fn is_of_own_user(pid: i32) -> io::Result<bool> {
+fn is_of_own_user(pid: i32) -> Result<bool, ResourceShortage> {
     use std::os::unix::fs::MetadataExt;
     let status = read_start(&format!("/proc/{pid}/status"), STATUS_MAX)?;
     let status = String::from_utf8_lossy(&status);
@@ -168,51 +164,14 @@ fn is_of_own_user(pid: i32) -> io::Result<bool> {
             .is_ok_and(|program| program.mode() & SETUID != 0))
 }
 
-pub(super) fn holds_open(pid: i32, path: &str) -> bool {
-    let Ok(entries) = std::fs::read_dir(format!("/proc/{pid}/fd")) else { return false };
-    entries
-        .flatten()
-        .filter_map(|entry| std::fs::read_link(entry.path()).ok())
-        .any(|target| target.as_os_str() == path)
-}
-
-/// Waits for a while if descriptors or memory have run out: a process that is not found would be started a second time.
-pub(super) fn look_by_pid_file(pid_file: &str) -> Option<Process> {
-    let find = || {
-        let text = read_start(pid_file, PID_FILE_MAX)?;
-        let word = str::from_utf8(&text).ok().and_then(|it| it.split_ascii_whitespace().next());
-        word.and_then(|it| it.parse().ok()).filter(|pid| *pid > 1).map_or(Ok(None), look)
-    };
-    let begun = Instant::now();
-    loop {
-        match find() {
-            Ok(found) => return found,
-            Err(_) if begun.elapsed() < SHORTAGE_MAX => std::thread::sleep(SHORTAGE_PAUSE),
-            Err(err) => {
-                tracing::error!(pid_file, %err, "it is not known whether a process runs");
-                return None;
-            }
-        }
-    }
-}
-
-/// Empty if the file cannot be read for a reason of its own.
-///
-/// # Errors
-/// Descriptors or memory have run out.
-fn read_start(path: &str, bytes_max: u64) -> io::Result<Vec<u8>> {
-    use nix::libc::{EMFILE, ENFILE, ENOMEM};
-    use std::io::Read;
-    let mut bytes = Vec::new();
-    match std::fs::File::open(path).and_then(|it| it.take(bytes_max).read_to_end(&mut bytes)) {
-        Ok(_) => Ok(bytes),
-        Err(err) if matches!(err.raw_os_error(), Some(EMFILE | ENFILE | ENOMEM)) => Err(err),
-        Err(_) => Ok(Vec::new()),
-    }
+pub(super) fn look_by_pid_file(pid_file: &str) -> Result<Option<Process>, ResourceShortage> {
+    let text = read_start(pid_file, PID_FILE_MAX)?;
+    let word = str::from_utf8(&text).ok().and_then(|it| it.split_ascii_whitespace().next());
+    word.and_then(|it| it.parse().ok()).filter(|pid| *pid > 1).map_or(Ok(None), look)
 }
 
 /// Whether the number is still that of `target`.
-fn is_alive(target: &ProcessRef) -> io::Result<bool> {
+fn is_alive(target: &ProcessRef) -> Result<bool, ResourceShortage> {
     Ok(look(target.pid)?.is_some_and(|process| process.has(&target.marker)))
 }
 
@@ -427,7 +386,7 @@ mod tests {
         let (mut child, target) = stand_in(dir.path());
         let pid_file = dir.path().join("x.pid");
         std::fs::write(&pid_file, format!("{}\n", target.pid)).unwrap();
-        let found = look_by_pid_file(pid_file.to_str().unwrap()).unwrap();
+        let found = look_by_pid_file(pid_file.to_str().unwrap()).unwrap().unwrap();
         assert_eq!(found.option("-p"), Some("/run/x.pid"));
 
         assert!(!exited(&target, Some(Duration::from_millis(20))).await);
@@ -454,21 +413,13 @@ mod tests {
         }
         let dir = tempfile::tempdir().unwrap();
         let (mut child, target) = stand_in(dir.path());
-        let pid_file = dir.path().join("x.pid");
-        std::fs::write(&pid_file, format!("{}\n", target.pid)).unwrap();
-        let mut all: Vec<_> = std::iter::from_fn(|| std::fs::File::open("/").ok()).collect();
+        let all: Vec<_> = std::iter::from_fn(|| std::fs::File::open("/").ok()).collect();
         let has_ended = exited(&target, Some(Duration::from_millis(50))).await;
-        let one = all.pop();
-        let found = std::thread::scope(|scope| {
-            let found = scope.spawn(|| look_by_pid_file(pid_file.to_str().unwrap()));
-            std::thread::sleep(3 * SHORTAGE_PAUSE);
-            drop(one);
-            found.join().unwrap()
-        });
         let signalled = signal(&target, Signal::Continue);
+        drop(all);
         child.kill().unwrap();
         child.wait().unwrap();
-        assert!(!has_ended && found.is_some() && signalled.is_err(), "{found:?} {signalled:?}");
+        assert!(!has_ended && signalled.is_err(), "{signalled:?}");
     }
 
     #[tokio::test]
@@ -552,11 +503,11 @@ mod tests {
         let check = |text: &str| {
             let path = dir.path().join("p");
             std::fs::write(&path, text).unwrap();
-            assert_eq!(look_by_pid_file(path.to_str().unwrap()), None, "{text:?}");
+            assert_eq!(look_by_pid_file(path.to_str().unwrap()).unwrap(), None, "{text:?}");
         };
         for text in ["", "x", "0", "1", "-1", "99999999999999", "4194304"] {
             check(text);
         }
-        assert_eq!(look_by_pid_file("/no/such"), None);
+        assert_eq!(look_by_pid_file("/no/such").unwrap(), None);
     }
 }

@@ -3,7 +3,10 @@
 //! Workers may outlive their monitor, so a group is known by its number and by a GlusterFS program in it. The
 //! number is nobody else's as long as one is left.
 
+use super::files::blocking;
+use super::proc_files::{ids_in, read_start};
 use super::process::{ProcessRef, Signal, look};
+use super::shortage::ResourceShortage;
 use rustix::process::{Pid, kill_process_group};
 use std::io;
 use std::time::Duration;
@@ -11,28 +14,33 @@ use tokio::time::{Instant, sleep};
 
 /// Between two looks at a group that is to end.
 const LOOK: Duration = Duration::from_millis(50);
+/// The first fields of `/proc/PID/stat` name the group.
+const STAT_BYTES_MAX: u64 = 4096;
 
 /// Whether a GlusterFS program that lives and has the marker is in the group.
-fn is_there(group: &ProcessRef) -> bool {
-    let Ok(entries) = std::fs::read_dir("/proc") else { return false };
-    let pids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    let is_meant = |pid: i32| {
-        let found = look(pid).ok().flatten();
-        found.is_some_and(|one| one.args.iter().any(|arg| arg.contains(&group.marker)))
-    };
-    pids.into_iter().any(|pid: i32| group_of(pid) == Some(group.pid) && is_meant(pid))
+fn is_there(group: &ProcessRef) -> Result<bool, ResourceShortage> {
+    for pid in ids_in("/proc")? {
+        if group_of(pid)? == Some(group.pid)
+            && look(pid)?.is_some_and(|it| it.args.iter().any(|arg| arg.contains(&group.marker)))
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The third word behind the program's name, which stands in brackets and may hold anything.
-fn group_of(pid: i32) -> Option<i32> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    stat.rsplit_once(')')?.1.split_whitespace().nth(2)?.parse().ok()
+fn group_of(pid: i32) -> Result<Option<i32>, ResourceShortage> {
+    let stat = read_start(&format!("/proc/{pid}/stat"), STAT_BYTES_MAX)?;
+    let stat = String::from_utf8_lossy(&stat);
+    Ok(stat.rsplit_once(')').and_then(|(_, rest)| rest.split_whitespace().nth(2)?.parse().ok()))
 }
 
 pub(super) fn signal(group: &ProcessRef, signal: Signal) -> io::Result<bool> {
-    let Some(leader) = Pid::from_raw(group.pid).filter(|_| group.pid > 1 && is_there(group)) else {
+    let Some(leader) = Pid::from_raw(group.pid).filter(|_| group.pid > 1) else { return Ok(false) };
+    if !is_there(group)? {
         return Ok(false);
-    };
+    }
     match kill_process_group(leader, signal.raw()) {
         Ok(()) => Ok(true),
         Err(rustix::io::Errno::SRCH) => Ok(false),
@@ -44,7 +52,7 @@ pub(super) async fn ended(group: &ProcessRef, bound: Duration) -> bool {
     let until = Instant::now() + bound;
     loop {
         let looked_for = group.clone();
-        let left = tokio::task::spawn_blocking(move || is_there(&looked_for)).await.unwrap_or(true);
+        let left = blocking(move || is_there(&looked_for)).await.unwrap_or(true);
         if !left || Instant::now() >= until {
             return !left;
         }
@@ -69,7 +77,7 @@ mod tests {
             .spawn()
             .unwrap();
         let group = ProcessRef { pid: worker.id().cast_signed(), marker: "node3::sv".into() };
-        while !is_there(&group) {
+        while !is_there(&group).unwrap() {
             sleep(LOOK).await;
         }
         assert!(!ended(&group, Duration::from_millis(60)).await);

@@ -10,20 +10,20 @@ use super::event::{EVENTS_PORT, RejectionPace};
 use super::files::{self, blocking};
 use super::fs::RealFs;
 use super::fs_detail::FsLooks;
+use super::proc_files::open_paths;
 use super::process;
 use super::process_group;
+use super::shortage::{outlast_shortage, outlast_shortage_of, unless_short};
 use super::{
     BrickUsage, Command, Contact, Dirs, Exit, FsDetail, HookRun, Host, OperatorEvent, Process,
     ProcessRef, ProcessUsage, Signal, SnapshotDriver,
 };
 use async_trait::async_trait;
+use std::future::ready;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use uuid::Uuid;
-
-/// Entries of one folder that are listed; ours hold one per volume or brick.
-const ENTRIES_MAX: usize = 100_000;
 
 #[derive(Debug)]
 pub struct RealHost {
@@ -128,12 +128,12 @@ impl Host for RealHost {
     }
 
     async fn threads(&self, pid: i32, name: &'static str) -> Option<Vec<i32>> {
-        blocking(move || super::usage::threads(pid, name)).await
+        outlast_shortage(move || super::usage::threads(pid, name)).await
     }
 
     async fn read(&self, path: &str, bytes_max: u64) -> io::Result<Vec<u8>> {
         let path = path.to_owned();
-        blocking(move || files::read(&path, bytes_max)).await
+        outlast_shortage(move || unless_short(files::read(&path, bytes_max))).await
     }
 
     async fn mount_table(&self, path: &'static str) -> io::Result<String> {
@@ -162,14 +162,7 @@ impl Host for RealHost {
 
     async fn list(&self, path: &str) -> io::Result<Vec<String>> {
         let path = path.to_owned();
-        blocking(move || {
-            let names = std::fs::read_dir(path)?.take(ENTRIES_MAX);
-            let mut names: Vec<String> =
-                names.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect();
-            names.sort_unstable();
-            Ok(names)
-        })
-        .await
+        outlast_shortage(move || unless_short(files::list(&path))).await
     }
 
     async fn make_dirs(&self, path: &str) -> io::Result<()> {
@@ -202,11 +195,11 @@ impl Host for RealHost {
 
     async fn process_of(&self, pid_file: &str) -> Option<Process> {
         let pid_file = pid_file.to_owned();
-        blocking(move || process::look_by_pid_file(&pid_file)).await
+        outlast_shortage(move || process::look_by_pid_file(&pid_file)).await
     }
 
     async fn signal(&self, target: &ProcessRef, signal: Signal) -> io::Result<bool> {
-        process::signal(target, signal)
+        outlast_shortage_of(|| ready(unless_short(process::signal(target, signal)))).await
     }
 
     async fn exited(&self, target: &ProcessRef, bound: Option<Duration>) -> bool {
@@ -215,34 +208,34 @@ impl Host for RealHost {
 
     async fn signal_group(&self, group: &ProcessRef, signal: Signal) -> io::Result<bool> {
         let group = group.clone();
-        blocking(move || process_group::signal(&group, signal)).await
+        outlast_shortage(move || unless_short(process_group::signal(&group, signal))).await
     }
 
     async fn group_ended(&self, group: &ProcessRef, bound: Duration) -> bool {
         process_group::ended(group, bound).await
     }
 
-    async fn brick_processes(&self) -> Vec<Process> {
-        super::lost_pid_files::find_brick_processes(&self.dirs().work).await
+    async fn processes_named(&self, program: &'static str) -> Vec<Process> {
+        super::lost_pid_files::find_processes(program, &self.dirs().work).await
     }
 
     async fn holds_open(&self, pid: i32, path: &str) -> bool {
         let path = path.to_owned();
-        blocking(move || process::holds_open(pid, &path)).await
+        outlast_shortage(move || Ok(open_paths(pid)?.any(|it| it.as_os_str() == &*path))).await
     }
 
     async fn open_brick(&self, pid: i32, pid_file: &str) -> Option<String> {
         let pid_file = pid_file.to_owned();
-        blocking(move || super::open_files::open_brick(pid, &pid_file)).await
+        outlast_shortage(move || super::open_files::open_brick(pid, &pid_file)).await
     }
 
     async fn open_file(&self, pid: i32, brick: &str) -> Option<String> {
         let brick = brick.to_owned();
-        blocking(move || super::open_files::open_file(pid, &brick)).await
+        outlast_shortage(move || super::open_files::open_file(pid, &brick)).await
     }
 
     async fn client_mounts(&self) -> Vec<super::ClientMount> {
-        blocking(super::client_mounts::client_mounts).await
+        outlast_shortage(super::client_mounts::client_mounts).await
     }
 
     fn port_is_free(&self, port: u16) -> bool {

@@ -4,7 +4,9 @@
 //! Looking changes nothing. Facts: a dispersed volume links a file into the heal index also while it is written; proc(5).
 
 use super::heal_index::{indexed, path_of};
+use super::proc_files::ids_named;
 use super::quarantine::corrupted_files;
+use super::shortage::ResourceShortage;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, SystemTime};
@@ -88,12 +90,10 @@ pub(super) fn process_usage(pid: i32) -> Option<ProcessUsage> {
 }
 
 /// `None`: the process has ended.
-pub(super) fn threads(pid: i32, name: &str) -> Option<Vec<i32>> {
-    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).ok()?.flatten();
-    let has_name = |thread: &std::fs::DirEntry| {
-        std::fs::read_to_string(thread.path().join("comm")).is_ok_and(|it| it.trim_end() == name)
-    };
-    Some(threads.filter(has_name).filter_map(|it| it.file_name().to_str()?.parse().ok()).collect())
+pub(super) fn threads(pid: i32, name: &str) -> Result<Option<Vec<i32>>, ResourceShortage> {
+    let folder = format!("/proc/{pid}/task");
+    let threads = ids_named(&folder, name)?;
+    Ok(std::path::Path::new(&folder).exists().then_some(threads))
 }
 
 fn usage_of(stat: &str, status: &str, uptime: &str) -> Option<ProcessUsage> {

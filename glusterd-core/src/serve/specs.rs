@@ -29,12 +29,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, mpsc};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 use uuid::Uuid;
 
 /// Far above the volfile of the largest volume.
 const VOLFILE_BYTES_MAX: u64 = 32 << 20;
+/// A read waits while descriptors have run out, and a volfile can be made without one unless the site has filters.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A node that has just started has caught up with the coordination service by then.
 const OUTDATED_TIMEOUT: Duration = Duration::from_secs(10);
@@ -218,7 +220,7 @@ impl MirrorSpecs {
         let without_file = self.for_former_release(target, op_version_max);
         let text = match without_file.or_else(|| self.mirror.unwritten(&(self.view)(), target)) {
             Some(text) => text,
-            None => match self.host.read(&path, VOLFILE_BYTES_MAX).await {
+            None => match self.read_in_time(&path).await {
                 Ok(text) => return Some(text),
                 Err(error) if error.kind() == io::ErrorKind::NotFound && !has_file(target) => {
                     debug!(path, "a volfile that is not written");
@@ -231,9 +233,17 @@ impl MirrorSpecs {
                 }
             },
         };
-        let (mirror, _turn) = (self.mirror.clone(), FILTER_TURN.lock().await);
-        let text = tokio::task::spawn_blocking(move || mirror.filtered(path.as_ref(), text));
+        let (mirror, turn) = (self.mirror.clone(), FILTER_TURN.lock().await);
+        let text = tokio::task::spawn_blocking(move || {
+            // The turn lasts as long as the thread's work, also if the caller has gone.
+            let _turn = turn;
+            mirror.filtered(path.as_ref(), text)
+        });
         Some(text.await.ok()?.into_bytes())
+    }
+
+    async fn read_in_time(&self, path: &str) -> io::Result<Vec<u8>> {
+        timeout(READ_TIMEOUT, self.host.read(path, VOLFILE_BYTES_MAX)).await?
     }
 
     fn locate(&self, target: &VolfileTarget) -> (String, Option<String>) {

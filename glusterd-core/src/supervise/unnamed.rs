@@ -12,7 +12,8 @@ impl Supervisor {
     /// Has to be called before the first brick is started.
     pub(super) async fn unnamed_processes(&self) -> &[Process] {
         let find = async || {
-            let mut found = self.host.brick_processes().await;
+            let mut found = self.host.processes_named("glusterfsd").await;
+            found.retain(|it| it.has("--brick-port"));
             if found.is_empty() {
                 return found;
             }

@@ -233,7 +233,7 @@ through! {
     signal(&self, target: &ProcessRef, signal: Signal) -> io::Result<bool>;
     signal_group(&self, group: &ProcessRef, signal: Signal) -> io::Result<bool>;
     group_ended(&self, group: &ProcessRef, bound: Duration) -> bool;
-    brick_processes(&self) -> Vec<Process>;
+    processes_named(&self, program: &'static str) -> Vec<Process>;
     holds_open(&self, pid: i32, path: &str) -> bool;
     open_brick(&self, pid: i32, pid_file: &str) -> Option<String>;
     open_file(&self, pid: i32, brick: &str) -> Option<String>;

@@ -57,6 +57,7 @@ mod sandbox;
 mod secure;
 mod service;
 mod set_back;
+mod shortage;
 mod signers;
 mod snapshots;
 mod stock_between;
