@@ -9,7 +9,7 @@ use super::launch::{GLUSTERFS, LaunchContext};
 use super::record::State;
 use super::service::{SELF_HEAL, Stamp, stamp};
 use crate::host::Command;
-use crate::model::{Volume, VolumeName, server_port};
+use crate::model::{NodeId, Volume, VolumeName, server_port};
 use crate::store::View;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,7 +35,7 @@ pub struct ShdRecord {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ShdMove {
-    /// Ends whatever process a pid file of these volumes names; the first thing a new daemon does.
+    /// Ends the process of a former daemon; the first thing a new daemon does.
     EndOld,
     /// Starts the process for this volume.
     Launch(VolumeName),
@@ -122,8 +122,13 @@ pub fn command(cx: LaunchContext<'_>, volume: &VolumeName) -> Command {
         .args(cx.localtime())
         .args(cx.log_level())
         .args(cx.io_engine())
-        .xlator_options([format!("*replicate*.node-uuid={}", view.me)])
+        .xlator_options([node_option(view.me)])
         .args(["--process-name", "glustershd", "--client-pid=-6"])
+}
+
+/// The argument that tells the process which node it heals for.
+pub fn node_option(me: NodeId) -> String {
+    format!("*replicate*.node-uuid={me}")
 }
 
 #[cfg(test)]

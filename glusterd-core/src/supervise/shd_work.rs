@@ -36,6 +36,9 @@ impl Supervisor {
                     texts.insert(volume.name.clone(), text);
                 }
                 Err(err) => {
+                    // The process heals on with the volfile that it has.
+                    let shape = self.served_shape(&volume.name);
+                    shapes.extend(shape.map(|shape| (volume.name.clone(), shape)));
                     let text = format!("{volfile}: {err}");
                     failures.push(Failure { volume: Some(volume.name.clone()), text });
                 }
@@ -117,6 +120,14 @@ impl Supervisor {
             let socket = self.host.dirs().shd_socket(volume, view.me);
             if let Some(pid) = self.process_client.listener(&socket).await {
                 self.end_process(&ProcessRef { pid, marker: "glustershd".to_owned() }).await?;
+            }
+        }
+        // Both may be gone, as after `rm -r /run/gluster`.
+        let own = shd::node_option(view.me);
+        for process in self.host.processes_named("glusterfs").await {
+            if process.has(&own) && process.has("glustershd") {
+                let old = ProcessRef { pid: process.pid, marker: "glustershd".to_owned() };
+                self.end_process(&old).await?;
             }
         }
         Ok(())
@@ -222,6 +233,12 @@ impl Supervisor {
         self.unlink(&running.socket).await;
         self.processes_changed();
         Ok(())
+    }
+
+    /// Of the volfile with which the running process has the volume.
+    fn served_shape(&self, volume: &VolumeName) -> Option<u64> {
+        let record = self.shd.lock();
+        record.as_ref().filter(|it| it.state.running().is_some())?.served.get(volume).copied()
     }
 
     pub(super) fn running_shd(&self) -> Option<Running> {

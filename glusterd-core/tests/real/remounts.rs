@@ -3,6 +3,7 @@
 use super::field::{Field, SETTLE};
 use super::former_bricks::{must, with_mounted};
 use super::forming::bricks;
+use super::sandbox::{Kind, Sandbox};
 use super::unreadable::is_online;
 use super::writer::Writer;
 
@@ -111,4 +112,49 @@ fn a_node_without_its_peers_does_not_have_a_shared_volume_to_itself() {
     await_member(&field, 3);
     assert_eq!(bricks(&field), ran);
     writer.end(&field.client);
+}
+
+/// No copy on this node would be healed.
+#[test]
+fn the_self_heal_daemon_keeps_a_volume_whose_volfile_cannot_be_read() {
+    let field = with_mounted(CREATE);
+    let healer = || field.node(3).sh("pgrep -f 'process-name [g]lustershd'").out;
+    let ran = healer();
+    must(field.node(3), &format!("rm {WORK}/vols/v/v-shd.vol"));
+    field.must(1, "volume create w node{1,2,3}:/srv/b/w");
+    field.must(1, "volume start w");
+    assert!(!ran.is_empty() && healer() == ran, "{ran} {}", healer());
+}
+
+/// The first one would heal with former graphs, and after the volume's stop.
+#[test]
+fn a_self_heal_daemon_without_pid_file_and_socket_is_replaced() {
+    let field = with_mounted(CREATE);
+    let node = field.node(3);
+    let healers = || node.sh("pgrep -f 'process-name [g]lustershd'").out;
+    let former = healers();
+    field.kill(3);
+    must(node, "rm -r /run/gluster/*");
+    field.start(3);
+    node.until("another one runs alone", SETTLE, |_| {
+        let now = healers();
+        now.lines().count() == 1 && now != former
+    });
+}
+
+/// Its settings may name files from there.
+#[test]
+fn a_daemon_in_the_foreground_keeps_its_folder_when_it_begins_anew() {
+    let node = Sandbox::new(Kind::Ours);
+    let mut daemon = node.spawn("cd /etc && exec glusterd -N > /dev/null 2>&1");
+    let answers = |it: &Sandbox| it.gluster("pool list").exit == 0;
+    node.until("it answers", SETTLE, answers);
+    must(&node, &format!("mount -t tmpfs none {WORK}"));
+    node.until("it has begun anew", SETTLE, |it| {
+        it.sh("grep 'has begun anew' /var/log/glusterfs/glusterd.log").exit == 0 && answers(it)
+    });
+    let folder = node.sh("readlink /proc/$(pgrep -x glusterd)/cwd").out;
+    must(&node, "pkill -KILL -x glusterd");
+    daemon.wait().unwrap();
+    assert_eq!(folder, "/etc\n");
 }
