@@ -140,7 +140,11 @@ pub async fn refuse_lost_quorum(
     status: &PoolStatus,
     at: usize,
 ) -> Result<(), Refusal> {
-    let Some(harm) = find_lost_quorum(cx, volume, status, at).await else { return Ok(()) };
+    let harm = match find_silent_thin_arbiter(cx, volume, status, &volume.bricks[at]).await {
+        Some(harm) => Some(harm),
+        None => find_lost_quorum(cx, volume, status, at).await,
+    };
+    let Some(harm) = harm else { return Ok(()) };
     let (name, brick) = (&volume.name, volume.bricks[at].spec());
     Err(Refusal::staged(format!(
         "{harm}. To go on all the same, stop the brick first, by giving this twice: gluster volume reset-brick {name} {brick} start"
@@ -155,9 +159,6 @@ pub async fn find_lost_quorum(
     at: usize,
 ) -> Option<String> {
     let (leaf, leaving) = (volume.layout.leaf(), &volume.bricks[at]);
-    if let Some(harm) = find_silent_thin_arbiter(cx, volume, status, leaving).await {
-        return Some(harm);
-    }
     let way_around = match volume.layout.kind {
         Kind::Distribute => return None,
         Kind::Replicate => format!("set {} cluster.quorum-type none", volume.name),
@@ -197,7 +198,7 @@ pub async fn find_lost_quorum(
 }
 
 /// One of two copies serves only beside the thin arbiter.
-async fn find_silent_thin_arbiter(
+pub async fn find_silent_thin_arbiter(
     cx: &PlanContext<'_>,
     volume: &Volume,
     status: &PoolStatus,

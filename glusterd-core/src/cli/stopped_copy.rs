@@ -5,7 +5,9 @@
 
 use super::common::{PRE_VALIDATION, PoolStatus, blamed};
 use super::corrupted_files::find_last_intact;
-use super::last_copy::{find_lost_quorum, find_needed_fragment, set_of, status_of_sets};
+use super::last_copy::{
+    find_lost_quorum, find_needed_fragment, find_silent_thin_arbiter, set_of, status_of_sets,
+};
 use super::missing_mounts::await_mounts_at_sets;
 use super::new_copies::{copies_that_count, empty_copies};
 use crate::model::{Kind, Refusal, Volume};
@@ -53,8 +55,13 @@ async fn warning(cx: &PlanContext<'_>, volume: &Volume, at: usize) -> Option<Str
         let look = find_lost_quorum(cx, volume, status?, at);
         within(QUORUM_BOUND, async { Ok::<_, Refusal>(look.await) }).await?
     };
-    let found = tokio::join!(find_only_copy(cx, volume, status, at), corrupted, quorum);
-    let harm = Vec::from_iter(<[_; 3]>::from(found).into_iter().flatten()).join(". ");
+    let thin_arbiter = async {
+        let look = find_silent_thin_arbiter(cx, volume, status?, &volume.bricks[at]);
+        within(QUORUM_BOUND, async { Ok::<_, Refusal>(look.await) }).await?
+    };
+    let only_copy = find_only_copy(cx, volume, status, at);
+    let found = tokio::join!(only_copy, corrupted, thin_arbiter, quorum);
+    let harm = Vec::from_iter(<[_; 4]>::from(found).into_iter().flatten()).join(". ");
     (!harm.is_empty()).then(|| format!("{harm}. To stop it all the same, give this command again"))
 }
 

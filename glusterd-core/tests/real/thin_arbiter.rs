@@ -103,6 +103,16 @@ fn a_thin_arbiter_is_no_part_of_the_clients_quorum() {
     });
 }
 
+/// The next command confirms all that the refusal has named.
+#[test]
+fn a_silent_thin_arbiter_hides_no_lost_quorum() {
+    let field = filled("node{1,2}:/srv/b/v");
+    field.must(1, "volume set v cluster.quorum-type auto");
+    field.node(4).end_process("/run/ta.pid", "KILL");
+    let said = field.gluster(1, "volume reset-brick v node1:/srv/b/v start").err;
+    assert!(said.contains("does not answer") && said.contains("has no quorum"), "{said}");
+}
+
 /// With stock's daemon the removal succeeds, and clients read `old` when the good copy is down.
 #[test]
 fn a_set_leaves_when_the_sets_behind_it_are_healed() {
