@@ -40,13 +40,16 @@ impl DetachPeer {
         Ok(DetachPeer { host, force: CommandArgs(dict).force() })
     }
 
-    /// By a name, or by its uuid. A machine that was installed anew may be a member twice: the one that is away is meant.
-    fn named(&self, view: &View) -> Result<Option<NodeId>, Refusal> {
+    /// By a name, its uuid or an address. A machine that was installed anew may be a member twice: the one that is away is meant.
+    fn named(&self, view: &View, hosts: &HostTable) -> Result<Option<NodeId>, Refusal> {
         let host = &self.host;
-        let called: Vec<NodeId> = view.peers_called(host).map(|peer| peer.id).collect();
+        let mut called: Vec<NodeId> = view.peers_called(host).map(|peer| peer.id).collect();
+        if called.is_empty() {
+            called = member(view, host).map_or_else(|| hosts.nodes_at(view, host), |it| vec![it]);
+        }
         let away: Vec<&NodeId> = called.iter().filter(|node| !view.alive.contains(node)).collect();
         match (&called[..], &away[..]) {
-            ([], _) => Ok(member(view, host)),
+            ([], _) => Ok(None),
             ([one], _) | (_, &[one]) => Ok(Some(*one)),
             _ => {
                 let uuids: Vec<String> = called.iter().map(NodeId::to_string).collect();
@@ -60,7 +63,7 @@ impl DetachPeer {
 
     fn who(&self, view: &View, hosts: &HostTable) -> Result<NodeId, Refusal> {
         let host = &self.host;
-        match self.named(view)?.or_else(|| hosts.node_at(view, host)) {
+        match self.named(view, hosts)? {
             Some(node) if node == view.me => {
                 Err(Refusal::handler(format!("{host} is localhost")).with_errno(code::LOCALHOST))
             }
@@ -200,7 +203,8 @@ mod tests {
             let peer = crate::model::Peer { id: twin, ..view.peers[&OTHER].clone() };
             std::sync::Arc::make_mut(&mut view.peers).insert(twin, peer);
             view.alive = alive.iter().copied().chain([ME]).collect();
-            let found = DetachPeer { host: host.into(), force: true }.named(&view);
+            let found =
+                DetachPeer { host: host.into(), force: true }.named(&view, &HostTable::default());
             assert_eq!(found.ok().flatten(), want, "{alive:?}");
             if let [up] = alive {
                 assert_eq!(view.peer_called("other").unwrap().id, *up);

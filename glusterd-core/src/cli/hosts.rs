@@ -78,20 +78,29 @@ impl HostTable {
         facts.is_some_and(|(one, other)| one.addresses.iter().any(|a| other.addresses.contains(a)))
     }
 
-    /// The member that the name leads to.
+    /// The member that the name leads to; of several, one that is up.
     pub fn node_at(&self, view: &View, host: &str) -> Option<NodeId> {
-        let here = self.host(host)?;
+        self.nodes_at(view, host).into_iter().min_by_key(|node| !view.alive.contains(node))
+    }
+
+    /// All members that the name leads to: a machine that was installed anew may be a member twice.
+    pub fn nodes_at(&self, view: &View, host: &str) -> Vec<NodeId> {
+        let Some(here) = self.host(host) else { return Vec::new() };
         if here.is_me {
-            return Some(view.me);
+            return vec![view.me];
         }
         // Behind an address translation a node has none of the addresses that its own name leads to.
-        if let Some(peer) = view.peer_called(host) {
-            return Some(peer.id);
+        let mut found = Vec::from_iter(view.peers_called(host).map(|peer| peer.id));
+        if found.is_empty() {
+            let leads_there =
+                |name: &String| here.addresses.contains(name) || self.are_same(host, name);
+            let there = view.others().filter(|peer| peer.hostnames.iter().any(leads_there));
+            found.extend(there.map(|peer| peer.id));
         }
-        let leads_there =
-            |name: &String| here.addresses.contains(name) || self.are_same(host, name);
-        let found = view.others().find(|peer| peer.hostnames.iter().any(leads_there));
-        found.map(|peer| peer.id).or_else(|| self.met.get(host).copied())
+        if found.is_empty() {
+            found.extend(self.met.get(host));
+        }
+        found
     }
 }
 
@@ -162,8 +171,8 @@ pub async fn find_bricks(
     let find = |spec: Option<BrickSpec>| {
         let spec = spec?;
         volume.position(&spec.host, &spec.path).or_else(|| {
-            let node = hosts.node_at(cx.view, &spec.host)?;
-            volume.bricks.iter().position(|brick| brick.node == node && brick.path == spec.path)
+            let nodes = hosts.nodes_at(cx.view, &spec.host);
+            volume.bricks.iter().position(|it| nodes.contains(&it.node) && it.path == spec.path)
         })
     };
     Ok(specs.into_iter().map(find).collect())

@@ -6,7 +6,7 @@ use super::invite::cause;
 use super::join_responder::JoinResponder;
 use super::missing::{Presence, reason};
 use super::visit::{Visited, visits};
-use crate::model::{Peer, PeerState, VolumeName};
+use crate::model::{Peer, PeerState, Volume, VolumeName};
 use crate::rpc::join::BeginReq;
 use crate::store::{Edit, Readiness, View};
 use std::collections::{BTreeMap, BTreeSet};
@@ -116,6 +116,13 @@ impl JoinResponder {
             );
             has_conflict = true;
         }
+        for name in undecided(&view, &edits) {
+            text += &format!(
+                "  volume {name}: the others have it in different states, so neither is taken over. Run the command on one of them, whose \
+                 state of all volumes counts then; or here, first while glusterd is stopped on those whose state is not to count\n"
+            );
+            has_conflict = true;
+        }
         if has_conflict {
             return Err(text + "Nothing was changed.");
         }
@@ -180,14 +187,26 @@ fn own_record(view: &View, apart: &[Apart]) -> Option<Edit> {
 
 /// Names that stand for different volumes on different nodes.
 fn ambiguous(edits: &[Edit]) -> BTreeSet<VolumeName> {
-    let mut ids = BTreeMap::new();
+    differing(edits, |first, other| first.id != other.id)
+}
+
+/// Volumes of which this node has no state that could count, and the others have several. A higher version is no later one, since each
+/// has counted its own changes.
+fn undecided(here: &View, edits: &[Edit]) -> BTreeSet<VolumeName> {
+    differing(edits, |first, other| {
+        !here.volumes.contains_key(&first.name) && first.id == other.id && first != other
+    })
+}
+
+/// Names of which a volume `differs` from the first one of that name.
+fn differing(edits: &[Edit], differs: impl Fn(&Volume, &Volume) -> bool) -> BTreeSet<VolumeName> {
+    let mut first = BTreeMap::new();
     let volumes = edits.iter().filter_map(|edit| match edit {
-        Edit::PutVolume(volume) => Some(volume),
+        Edit::PutVolume(volume) => Some(&**volume),
         _ => None,
     });
-    let differs =
-        volumes.filter(|volume| *ids.entry(&volume.name).or_insert(volume.id) != volume.id);
-    differs.map(|volume| volume.name.clone()).collect()
+    let differing = volumes.filter(|it| differs(first.entry(&it.name).or_insert(*it), it));
+    differing.map(|volume| volume.name.clone()).collect()
 }
 
 /// One edit for each volume, the one with the highest version.
@@ -216,7 +235,7 @@ mod tests {
     fn different_volumes_of_one_name_are_found() {
         let edit = |name: &str, id: u128, version: u32| {
             let id = VolumeId(Uuid::from_u128(id));
-            Edit::PutVolume(Box::new(crate::model::Volume { id, version, ..volume(name, &["/b"]) }))
+            Edit::PutVolume(Box::new(Volume { id, version, ..volume(name, &["/b"]) }))
         };
         let same = vec![edit("w", 1, 3), edit("w", 1, 5), edit("x", 2, 1)];
         assert!(ambiguous(&same).is_empty());

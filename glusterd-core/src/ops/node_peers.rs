@@ -163,12 +163,16 @@ impl LocalNode {
         // One that has gone may still be announced for a while.
         found.retain(|found| here.contains(&found.node()));
         let view = self.store.view();
-        let known = view.others().find(|peer| peer.hostnames.iter().any(|host| host == name));
+        // A machine that was installed anew may be a member twice. The one that answers is meant.
+        let called = Vec::from_iter(view.peers_called(name).filter(|peer| peer.id != view.me));
+        let called_with = |node: NodeId| called.iter().copied().find(|peer| peer.id == node);
         let here = &self.calling_end;
-        if known.is_some_and(|peer| view.alive.contains(&peer.id)) || !found.is_empty() {
+        if called.iter().any(|peer| view.alive.contains(&peer.id)) || !found.is_empty() {
             // What is known of it may be of before it lost its store: then it is alone.
             let met = RemoteDaemon::connect_to(at, view.me, here).await.ok().flatten();
-            let lost = known.zip(met).filter(|(peer, s)| s.node() == Some(peer.id) && s.is_free());
+            let lost = met
+                .filter(RemoteDaemon::is_free)
+                .and_then(|it| Some((called_with(it.node()?)?, it)));
             let (Some((peer, remote)), Some(mine)) = (lost, &candidate.my_address) else {
                 return Ok(Looked::Found(found));
             };
@@ -186,14 +190,14 @@ impl LocalNode {
         let Some(node) = remote.node() else {
             return unfit(format!("{name} does not say its uuid"));
         };
-        let by_other_name = known.is_none() && remote.is_free();
+        let by_other_name = called.is_empty() && remote.is_free();
         let other_name = view.others().find(|peer| peer.id == node).filter(|_| by_other_name);
         if node == view.me || other_name.is_some() {
             let no = Refusal::staged(same_uuid(name, node, other_name)).with_errno(SAME_UUID);
             return Ok(Looked::Unfit(no));
         }
         // A member that has lost its store may come back, and nobody else under its name.
-        if let Some(peer) = known.filter(|peer| peer.id != node) {
+        if let Some(peer) = called.first().filter(|_| called_with(node).is_none()) {
             return unfit(other_uuid(&view, name, peer.id, node));
         }
         if self.has_rejoined(&remote, node, &view).await? {

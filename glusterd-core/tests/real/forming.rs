@@ -111,6 +111,70 @@ fn nobody_begins_alone_who_belongs_to_a_pool() {
     writer.end(&field.client);
 }
 
+/// The state of the node with the lowest uuid would count, unasked.
+#[test]
+fn a_node_that_lacks_a_volume_does_not_choose_between_two_states_of_it() {
+    let (field, writer) = stock(&[]);
+    field.must(2, "volume create b node{2,3}:/srv/b/b");
+    stop(&field);
+    assert_eq!(field.node(1).sh("rm -r /var/lib/glusterd/vols/b").exit, 0);
+    field.close_port(24007);
+    field.each(&NODES, |node| field.start(node));
+    field.each(&NODES, |node| begin(&field, node));
+    field.each(&[2, 3], |node| field.must(node, &format!("volume set b user.from{node} 1")));
+    field.heal();
+    field.until("the others are found", SETTLE, |field| {
+        let shown = field.node(1).sh("glusterd coordinator begin");
+        (shown.out + shown.err.as_str()).matches("has begun apart from").count() == 2
+    });
+    let done = field.node(1).sh("glusterd coordinator begin --yes");
+    assert!(done.exit != 0 && done.err.contains("volume b: the others"), "{done:?}");
+    begin(&field, 3);
+    is_one_pool(&field);
+    let info = field.must(1, "volume info b");
+    assert!(info.contains("user.from3") && !info.contains("user.from2"), "{info}");
+    writer.end(&field.client);
+}
+
+/// The former uuid comes first wherever members are listed.
+#[test]
+fn of_two_members_with_one_name_the_one_that_runs_is_probed_and_gets_bricks() {
+    const FORMER: &str = "00000000-0000-4000-8000-000000000001";
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    NODES.iter().for_each(|node| start_stock(&field, *node));
+    field.must(1, "peer probe node2");
+    field.must(1, "peer probe node3");
+    field.until("stock's are connected", SETTLE, |field| {
+        NODES.into_iter().all(|node| field.connected(node) == 2)
+    });
+    stop(&field);
+    let twin = format!(
+        "printf 'uuid={FORMER}\\nstate=3\\nhostname1=node3\\n' > /var/lib/glusterd/peers/{FORMER}"
+    );
+    field.each(&NODES, |node| assert_eq!(field.node(node).sh(&twin).exit, 0));
+    field.each(&NODES, |node| field.start(node));
+    let is_up = |field: &Field| {
+        field.gluster(3, "volume set all cluster.localtime-logging disable").exit == 0
+            && field.connected(1) == 2
+    };
+    field.until("the pool has begun", SETTLE, is_up);
+
+    field.node(3).end("TERM");
+    assert_eq!(field.node(3).sh("rm -r /var/lib/glusterd/coordination/local").exit, 0);
+    field.until("its session has ended", SETTLE, |field| field.connected(1) == 1);
+    field.start(3);
+    field.until("it is back", SETTLE, |field| {
+        let said = field.gluster(1, "peer probe node3");
+        assert!(!said.err.contains(FORMER), "{said:?}");
+        is_up(field)
+    });
+
+    let address = field.node(1).sh("getent ahostsv4 node3 | awk 'NR == 1 { printf $1 }'").out;
+    field.must(1, &format!("volume create v {address}:/srv/b/v force"));
+    field.must(1, &format!("peer detach {address} force"));
+    assert!(!field.must(1, "pool list").contains(FORMER));
+}
+
 /// With server quorum, stock's daemons stop their bricks when they lose too many of their peers, and
 /// so do ours.
 #[test]
