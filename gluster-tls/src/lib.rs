@@ -47,6 +47,14 @@ pub enum TlsError {
     Unusable { path: PathBuf, why: String },
 }
 
+impl TlsError {
+    /// Whether it can end without a change of the files, as a shortage of descriptors does.
+    fn may_pass(&self) -> bool {
+        let TlsError::Unreadable { source, .. } = self else { return false };
+        !matches!(source.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied)
+    }
+}
+
 /// Both ends of encrypted connections; clones share what was read. New connections use the files as they are by then, so
 /// that a renewed certificate needs no restart. While they cannot be used, those from before count.
 #[derive(Clone, derive_more::Debug)]
@@ -158,13 +166,10 @@ impl Tls {
                     current.0 = ends;
                 }
                 Err(error) => {
-                    // That can pass without a change of the files, as a shortage of descriptors does.
-                    let is_unreadable = matches!(&error, TlsError::Unreadable { source, .. }
- if !matches!(source.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied));
-                    if is_unreadable {
+                    if error.may_pass() {
                         current.1.clear();
                     }
-                    if !(is_unreadable && was_unreadable) {
+                    if !(error.may_pass() && was_unreadable) {
                         tracing::warn!(%error, "cannot be used: the former certificates stay in use")
                     }
                 }
