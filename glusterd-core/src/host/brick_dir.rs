@@ -196,7 +196,7 @@ pub(super) fn mark_for_good(ask: &MarkBrick) -> Result<(), String> {
     Ok(())
 }
 
-/// Makes a mark, or its removal, survive a power cut: a brick without one does not start. A failure is only logged.
+/// Makes a mark survive a power cut: a brick without one does not start. A failure is only logged.
 pub(super) fn flush_mark(path: &str) {
     let path = std::path::Path::new(path);
     for folder in [Some(path), path.parent()].into_iter().flatten() {

@@ -97,7 +97,7 @@ use uuid::Uuid;
 /// What the daemon asks of the machine it runs on.
 ///
 /// Blocking work runs on threads of its own; a brick's file system that hangs holds up the caller
-/// alone. Looks at processes, `read` and `list` wait while descriptors or memory have run out. Texts in `Err(String)` go to users as they stand.
+/// alone. Looks at processes but `process_usage`, and `read` and `list`, wait while descriptors or memory have run out. Texts in `Err(String)` go to users as they stand.
 #[async_trait]
 pub trait Host: BrickFiles + fmt::Debug + Send + Sync + 'static {
     fn dirs(&self) -> &Dirs;
