@@ -228,8 +228,8 @@ fn check(case: &Case, n: usize, before: &Summary, after: &Summary) {
     });
 }
 
-/// Lives wait more than they work.
-const THREADS: usize = 4;
+/// Lives wait more than they work: with four threads two processors were idle for two thirds of the time.
+const THREADS: usize = 10;
 
 #[test]
 fn an_operation_is_wholly_done_or_wholly_absent() {
