@@ -8,6 +8,7 @@ use super::dirs::WORK_DEFAULT;
 use super::error_text::{errno_text, reason};
 use super::former_files::{forget_fragment_versions, forget_vouching};
 use super::fs::{BrickFs, RealFs};
+use super::process::Command;
 use crate::model::SHARED_STORAGE;
 use nix::libc::{ENODATA, ENOTDIR};
 use std::io;
@@ -345,6 +346,19 @@ fn has_lost_mount(fs: &dyn BrickFs, path: &str, known: &str) -> bool {
 pub fn mount_dir(path: &str, root: &str) -> String {
     let below = path.strip_prefix(root).unwrap_or(path);
     format!("/{}", below.trim_start_matches('/'))
+}
+
+/// Empties and flushes the file that a brick overwrites at each check of its disk. Another process does it: a thread that waits for a
+/// frozen file system would keep the daemon from ending.
+pub(super) fn write_probe(brick: &str) -> Command {
+    let file = format!("of={brick}/.glusterfs/health_check");
+    Command::new("/bin/dd").args([
+        "if=/dev/null",
+        &file,
+        "conv=fsync",
+        "oflag=nofollow,nonblock",
+        "status=none",
+    ])
 }
 
 #[cfg(test)]

@@ -320,6 +320,8 @@ impl Host for FakeHost {
         if self.has_file(path) { Err(nix::errno::Errno::ENOTDIR.into()) } else { Ok(()) }
     }
 
+    async fn probe_disk(&self, _path: &str) {}
+
     async fn folder_identity(&self, path: &str) -> io::Result<String> {
         self.fs.lstat(path).map(|_| path.to_owned())
     }

@@ -308,6 +308,9 @@ pub trait Host: BrickFiles + fmt::Debug + Send + Sync + 'static {
     /// A line that a folder keeps wherever it is moved or mounted, and that a copy of its files does not get.
     async fn folder_identity(&self, path: &str) -> io::Result<String>;
 
+    /// Returns when the disk of the brick at `path` has answered a write, with whatever result. That may be never.
+    async fn probe_disk(&self, path: &str);
+
     /// Writes into the file itself, as `>` in a shell does: a device stays a device. A link is an error. `mode`: of a new
     /// file, before the umask.
     async fn overwrite(&self, path: &str, bytes: &[u8], mode: u32) -> io::Result<()>;

@@ -2,7 +2,7 @@
 
 use super::brick_dir::{
     BrickReady, MarkBrick, PrepareBrick, StartBrick, VolumeIdCheck, check, check_start,
-    check_volume_id, flush_mark, mark_for_good, unmark,
+    check_volume_id, flush_mark, mark_for_good, unmark, write_probe,
 };
 use super::brick_place::{BrickPlace, place, refuse_snapshot_file_system};
 use super::error_text::reason;
@@ -296,6 +296,10 @@ impl Host for RealHost {
 
     async fn check_dir(&self, path: &str) -> io::Result<()> {
         tokio::fs::read_dir(path).await.map(drop)
+    }
+
+    async fn probe_disk(&self, path: &str) {
+        let _answered = self.run(&write_probe(path), Duration::MAX).await;
     }
 
     async fn folder_identity(&self, path: &str) -> io::Result<String> {

@@ -4,6 +4,7 @@
 //! it would run twice, and the two share no locks.
 
 use super::brick;
+use super::disk_reads::{DISK_TIMEOUT, disk_of, no_answer};
 use super::process_client::ProcessCall;
 use super::process_memory;
 use super::record::{BrickKey, Running, UnansweredAttach};
@@ -34,7 +35,7 @@ impl Supervisor {
     /// `None`: the brick needs a process of its own.
     ///
     /// # Errors
-    /// The process has not answered in time.
+    /// The brick's disk or the process has not answered in time.
     pub(super) async fn attach_brick(
         self: &Arc<Supervisor>,
         view: &View,
@@ -45,6 +46,9 @@ impl Supervisor {
         let Some(running) = self.process_to_share(view, volume, brick).await else {
             return Ok(None);
         };
+        if !self.disk_takes_writes(volume, brick).await {
+            return Err(no_answer(brick));
+        }
         self.forget_reloads(volume, brick).await;
         let volfile = self.host.dirs().brick_volfile(volume, brick);
         let call = ProcessCall::new(BrickProc::ATTACH, &volfile, Dict::new(), LATE_BOUND);
@@ -74,6 +78,19 @@ impl Supervisor {
             .insert(key.path.clone(), UnansweredAttach { pid, is_unwanted: false });
         tokio::spawn(self.clone().take_late_answer(key, running, pid_file.to_owned(), answer));
         Err(unanswered(pid))
+    }
+
+    /// A process writes to the disk of a further brick while it holds a lock that the clients of all its bricks need to connect.
+    /// Facts: glusterfsd/src/glusterfsd-mgmt.c:1001, xlators/protocol/server/src/server-handshake.c:302 (v10.3).
+    async fn disk_takes_writes(&self, volume: &Volume, brick: &Brick) -> bool {
+        // The bricks of snapshots are never written.
+        if volume.snapshot.is_some() {
+            return true;
+        }
+        let (host, path) = (self.host.clone(), brick.path.clone());
+        let write = async move { host.probe_disk(&path).await };
+        let disk = format!("write {}", disk_of(volume, brick));
+        self.disk_reads.within(disk, DISK_TIMEOUT, write).await.is_some()
     }
 
     /// Notes what a shared process keeps of a brick that it has had.

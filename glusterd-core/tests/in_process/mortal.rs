@@ -260,6 +260,7 @@ through! {
     lstat_dir(&self, path: &str) -> io::Result<()>;
     is_same_folder(&self, one: &str, other: &str) -> io::Result<bool>;
     folder_identity(&self, path: &str) -> io::Result<String>;
+    probe_disk(&self, path: &str) -> ();
 }
 
 #[async_trait]

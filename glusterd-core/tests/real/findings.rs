@@ -102,7 +102,7 @@ fn a_disk_that_does_not_answer_is_exchanged() {
 }
 
 /// A file system that stays frozen keeps its loop device and its writers beyond the sandbox.
-struct Thaw<'a>(&'a Sandbox);
+pub struct Thaw<'a>(pub &'a Sandbox);
 
 impl Drop for Thaw<'_> {
     fn drop(&mut self) {

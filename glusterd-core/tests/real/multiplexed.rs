@@ -1,6 +1,7 @@
 //! A process that carries bricks of several volumes: none of them suffers from what is done to another one.
 
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::findings::Thaw;
 use super::former_bricks::{must, refused};
 use super::forming::bricks;
 use super::unreadable::is_online;
@@ -184,4 +185,33 @@ fn a_brick_gets_no_second_process_while_a_shared_one_stalls() {
         let late = it.node(3).sh("grep 'late attach has ended' /var/log/glusterfs/glusterd.log");
         late.exit == 0 && servers_of(it, 3, "goes") == 0
     });
+}
+
+/// The shared process would wait for that disk with a lock that all its clients need.
+#[test]
+fn a_brick_on_a_frozen_disk_keeps_no_client_from_the_other_volumes() {
+    let field = multiplexed(&["v"]);
+    let node = field.node(1);
+    must(
+        node,
+        "cd /srv/b && truncate -s 320M image && mkfs.xfs -q image && mkdir disk && mount -o loop image disk && mount --bind disk /mnt/m",
+    );
+    field.must(1, "volume create frozen node1:/srv/b/disk/b force");
+    field.must(1, "volume start frozen");
+    assert_eq!(process_counts(&field), [1; 3]);
+    field.must(1, "volume stop frozen");
+    let thaw = Thaw(node);
+    must(node, "fsfreeze --freeze /mnt/m");
+    let mut start = node.spawn("gluster volume start frozen force");
+    field.until("a brick waits for the disk", SETTLE, |_| {
+        node.sh("ps -eLo stat,args | grep -q -E '^D.*(glusterfsd|health_check)'").exit == 0
+    });
+    let write = "mount -t glusterfs node2:/v /mnt/m && for n in $(seq 20); do echo $n > /mnt/m/f$n || exit; done";
+    let written = field.client.sh_within(std::time::Duration::from_secs(30), write);
+    assert_eq!(written.exit, 0, "{written:?}");
+    start.wait().unwrap();
+    make(&field, "next");
+    drop(thaw);
+    field.until("the brick runs", SETTLE, |_| is_online(node, "frozen node1:/srv/b/disk/b"));
+    assert_eq!(process_counts(&field), [1; 3]);
 }
