@@ -20,6 +20,7 @@ mod engine;
 mod expired_keys;
 mod found_daemon;
 mod ganesha;
+mod ganesha_files;
 mod held;
 mod kept;
 mod lagging;

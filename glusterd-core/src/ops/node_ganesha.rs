@@ -3,10 +3,15 @@
 //! Facts: xlators/mgmt/glusterd/src/glusterd-ganesha.c (v10.3), and the scripts themselves.
 
 use super::ganesha::{GaneshaStep, following};
+use super::ganesha_files::{
+    deletes_others, export_file, export_id, includes, is_mistaken_when_running, taken_for,
+    without_export,
+};
 use super::node::{LocalNode, no_such_volume};
 use super::patience::CLI_LONG_TIMEOUT;
 use crate::host::{Command, Exit, library_folder};
 use crate::model::{Refusal, VolumeName};
+use crate::options::is_exported;
 use std::io::{Error, ErrorKind};
 use std::time::Duration;
 
@@ -14,7 +19,8 @@ use std::time::Duration;
 const SHARED: &str = "/var/run/gluster/shared_storage/nfs-ganesha";
 /// In that folder; they outlive the cluster.
 const HA_CONF: &str = "ganesha-ha.conf";
-const KEPT: [&str; 2] = ["ganesha.conf", HA_CONF];
+const CONF: &str = "ganesha.conf";
+const KEPT: [&str; 2] = [CONF, HA_CONF];
 const CONF_BYTES_MAX: u64 = 1 << 20;
 /// Works on all nodes of the cluster, one after the other.
 const HA_SCRIPT: &str = "ganesha-ha.sh";
@@ -23,10 +29,13 @@ const STEP_BOUND: Duration = Duration::from_secs(60);
 const SERVICE: &str = "nfs-ganesha";
 /// To which [`HA_SCRIPT`] gives the state of `rpc.statd`.
 const STATD_GROUP: &str = "rpcuser";
+/// The arguments of `dbus-send` before the method.
+const EXPORT_MANAGER: [&str; 4] =
+    ["--print-reply", "--system", "--dest=org.ganesha.nfsd", "/org/ganesha/nfsd/ExportMgr"];
+const EXPORTS_BYTES_MAX: u64 = 16 << 20;
 
 impl LocalNode {
     pub(super) async fn step_ganesha(&self, step: &GaneshaStep) -> Result<(), Refusal> {
-        let word = |on: &bool| if *on { "on" } else { "off" };
         match step {
             GaneshaStep::FindCluster if self.is_in_ganesha_cluster().await? => Ok(()),
             GaneshaStep::FindCluster => Err(Refusal::staged(
@@ -38,19 +47,15 @@ impl LocalNode {
                 if !self.is_in_ganesha_cluster().await? || !self.service_is("status").await {
                     return Ok(());
                 }
-                let failed =
-                    "Dynamic export addition/deletion failed. Please see log file for details";
-                self.script("dbus-send.sh", &[SHARED, word(on), volume.as_str()], failed).await
+                self.switch_export(volume.as_str(), *on).await
             }
             GaneshaStep::WriteExport { volume, on } => {
                 let volume = VolumeName::parse(volume).ok_or_else(no_such_volume)?;
-                let failed = "Failed to create NFS-Ganesha export config file.";
-                let arguments = [SHARED, word(on), volume.as_str()];
-                self.script("create-export-ganesha.sh", &arguments, failed).await
+                self.write_export(volume.as_str(), *on).await
             }
             GaneshaStep::FindExport { volume } => {
                 let names = self.host.list(&format!("{SHARED}/exports")).await.unwrap_or_default();
-                let is_there = names.contains(&format!("export.{volume}.conf"));
+                let is_there = names.contains(&export_file(volume));
                 is_there.then_some(()).ok_or_else(|| Refusal::staged("There is no such export"))
             }
             GaneshaStep::Service { on } => self.switch_ganesha(*on).await,
@@ -76,6 +81,63 @@ impl LocalNode {
                     Some(step) => Box::pin(self.step_ganesha(&step)).await,
                     None => Ok(()),
                 }
+            }
+        }
+    }
+
+    /// Tells the NFS-Ganesha that runs: by the script, unless that could end another volume's export.
+    async fn switch_export(&self, volume: &str, on: bool) -> Result<(), Refusal> {
+        let failed = "Dynamic export addition/deletion failed. Please see log file for details";
+        let view = self.store.view();
+        let mut exported = view.volumes.values().filter(|it| is_exported(&view.global, it));
+        if on || !exported.any(|other| is_mistaken_when_running(other.name.as_str(), volume)) {
+            return self.script("dbus-send.sh", &[SHARED, on_or_off(on), volume], failed).await;
+        }
+        let call = async |method: &str, id: Option<u16>| {
+            let command = Command::new("/usr/bin/dbus-send")
+                .args(EXPORT_MANAGER)
+                .arg(format!("org.ganesha.nfsd.exportmgr.{method}"))
+                .args(id.map(|id| format!("uint16:{id}")));
+            match self.host.output(&command, STEP_BOUND, EXPORTS_BYTES_MAX).await {
+                Ok((exit, said)) if exit.is_success() => {
+                    Ok(String::from_utf8_lossy(&said).into_owned())
+                }
+                ended => {
+                    let ended = ended.map(|(exit, _)| exit);
+                    tracing::error!(volume, method, ?ended, "a call of NFS-Ganesha failed");
+                    Err(Refusal::staged(failed))
+                }
+            }
+        };
+        match export_id(&call("ShowExports", None).await?, volume) {
+            Some(id) => call("RemoveExport", Some(id)).await.map(drop),
+            None => Ok(()),
+        }
+    }
+
+    /// Changes the shared folder: by the script, unless that would take another volume's line for this one's.
+    async fn write_export(&self, volume: &str, on: bool) -> Result<(), Refusal> {
+        let failed = "Failed to create NFS-Ganesha export config file.";
+        let with_reason =
+            |error| Refusal::staged(format!("{failed} {}", crate::host::reason(&error)));
+        let file = format!("{SHARED}/{CONF}");
+        let conf = self.host.text_if_there(&file, CONF_BYTES_MAX).await.map_err(with_reason)?;
+        match taken_for(&conf, volume) {
+            _ if !on && deletes_others(&conf, volume) => {
+                let without = without_export(&conf, volume);
+                let (mode, _) =
+                    self.host.read_file(&file, CONF_BYTES_MAX).await.map_err(with_reason)?;
+                self.host.write_file(&file, mode, without.as_bytes()).await.map_err(with_reason)?;
+                let export = format!("{SHARED}/exports/{}", export_file(volume));
+                self.host.unlink(&export).await.map_err(with_reason)
+            }
+            Some(other) if on && !includes(&conf, volume) => Err(Refusal::staged(format!(
+                "{failed} GlusterFS's script takes the export of {other} for that of {volume}. Export {volume} before {other}, or write \
+                 its export and its %include line in {SHARED} by hand first."
+            ))),
+            _ => {
+                let arguments = [SHARED, on_or_off(on), volume];
+                self.script("create-export-ganesha.sh", &arguments, failed).await
             }
         }
     }
@@ -196,6 +258,10 @@ impl LocalNode {
             }
         }
     }
+}
+
+fn on_or_off(on: bool) -> &'static str {
+    if on { "on" } else { "off" }
 }
 
 /// Hosts in `HA_CLUSTER_NODES="a,b"`.

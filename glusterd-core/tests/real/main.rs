@@ -59,6 +59,7 @@ mod service;
 mod set_back;
 mod shortage;
 mod signers;
+mod similar_names;
 mod snapshots;
 mod stock_between;
 mod thin_arbiter;

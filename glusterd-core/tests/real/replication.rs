@@ -30,7 +30,7 @@ fn must(machine: &Sandbox, script: &str) -> String {
 }
 
 /// Volume `gv` of node1 and `sv` of node2, with a login between them.
-fn two_sites() -> Field {
+pub fn two_sites() -> Field {
     let field = Field::pool(Plan::of(Backend::Local, 2), 1);
     for (node, volume) in [(1, "gv"), (2, "sv")] {
         assert!(std::path::Path::new("/usr/sbin/sshd").exists(), "scripts/debian-packages");
@@ -310,7 +310,7 @@ fn tools_find_what_they_ask_for() {
 }
 
 /// Scripts, and a service manager, that note what they are called with.
-const GANESHA: &str = r#"set -e
+pub const GANESHA: &str = r#"set -e
 mkdir -p /run/scripts /run/gluster/shared_storage/nfs-ganesha
 printf '#!/bin/sh\necho "${0##*/} $*" >> /run/calls\n' > /run/scripts/ganesha-ha.sh
 chmod 755 /run/scripts/ganesha-ha.sh

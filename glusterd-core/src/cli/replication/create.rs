@@ -2,6 +2,7 @@
 
 use super::switch::{BY_TAR, why_by_tar};
 use super::{NamedSession, away, changed, known, put_workdir};
+use crate::host::Dirs;
 use crate::model::{
     Refusal, ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeId,
 };
@@ -152,6 +153,39 @@ impl CreateSession {
     }
 }
 
+/// The names of a session's files join three names by a sign that these may have too. `force` does not pass this.
+///
+/// # Errors
+/// A new session would have the folder or the pid file of another one, whose settings it would overwrite and whose workers it would end.
+fn refuse_shared_files(
+    view: &View,
+    volume: &Volume,
+    target: &SecondaryVolume,
+) -> Result<(), Refusal> {
+    let is_same = |it: &ReplicationSession| {
+        (&it.secondary.host, &it.secondary.volume) == (&target.host, &target.volume)
+    };
+    if volume.sessions.iter().any(is_same) {
+        return Ok(());
+    }
+    let files = |primary, secondary: &SecondaryVolume| {
+        [Dirs::session_changes(primary, secondary), Dirs::monitor_pid_file(primary, secondary)]
+    };
+    let own = files(&volume.name, target);
+    for other in view.volumes.values() {
+        for session in &other.sessions {
+            let theirs = files(&other.name, &session.secondary);
+            if let Some(shared) = theirs.iter().find(|it| own.contains(it)) {
+                return Err(Refusal::staged(format!(
+                    "The session between {} and {} has {shared} already. Use another name of the host {}.",
+                    other.name, session.secondary, target.host
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
 /// The volume with the session, and with what its workers need.
 fn with_session(view: &View, volume: &Volume, session: ReplicationSession) -> Volume {
     let mut after = volume.clone();
@@ -178,6 +212,7 @@ impl Operation for CreateSession {
         put_workdir(cx, reply);
         let volume = self.named.volume(cx.view)?;
         let target = self.named.target()?;
+        refuse_shared_files(cx.view, volume, &target)?;
         let mut said = self.verify(cx, volume, &target).await?;
         if self.push_pem {
             cx.ask_here(CheckKeys).await.map_err(|error| Refusal::staged(error.text()))?;
