@@ -5,7 +5,7 @@
 //! `gd_peerinfo_find_from_hostname`, :1340-1530 `glusterd_volume_brickinfo_get_by_brick` (v10.3).
 
 use super::common::shown_host;
-use crate::model::{BrickSpec, NodeId, Refusal, Volume};
+use crate::model::{Brick, BrickSpec, NodeId, Refusal, Volume};
 use crate::ops::{FindMember, HostFacts, LocateHosts, NodeError, PlanContext};
 use crate::rpc::Dict;
 use crate::store::View;
@@ -158,6 +158,9 @@ pub async fn confirm_host(cx: &PlanContext<'_>, host: &str, node: NodeId) -> Res
 
 /// The places of bricks in the volume, by the host's name there or by the node that it leads to. Names that the
 /// volume does not have are looked up.
+///
+/// # Errors
+/// A name that the volume does not have fits several bricks, as of a machine that is a member twice.
 pub async fn find_bricks(
     cx: &PlanContext<'_>,
     volume: &Volume,
@@ -169,13 +172,32 @@ pub async fn find_bricks(
     let hosts: Vec<String> = unknown.filter(has_path).map(|spec| spec.host.clone()).collect();
     let hosts = HostTable::look_up(cx, &hosts).await?;
     let find = |spec: Option<BrickSpec>| {
-        let spec = spec?;
-        volume.position(&spec.host, &spec.path).or_else(|| {
-            let nodes = hosts.nodes_at(cx.view, &spec.host);
-            volume.bricks.iter().position(|it| nodes.contains(&it.node) && it.path == spec.path)
-        })
+        spec.map_or(Ok(None), |spec| position_of(cx.view, volume, &spec, &hosts))
     };
-    Ok(specs.into_iter().map(find).collect())
+    specs.into_iter().map(find).collect()
+}
+
+fn position_of(
+    view: &View,
+    volume: &Volume,
+    spec: &BrickSpec,
+    hosts: &HostTable,
+) -> Result<Option<usize>, Refusal> {
+    if let Some(at) = volume.position(&spec.host, &spec.path) {
+        return Ok(Some(at));
+    }
+    let nodes = hosts.nodes_at(view, &spec.host);
+    let is_there = |(_, it): &(usize, &Brick)| nodes.contains(&it.node) && it.path == spec.path;
+    match &Vec::from_iter(volume.bricks.iter().enumerate().filter(is_there))[..] {
+        [] => Ok(None),
+        [(at, _)] => Ok(Some(*at)),
+        several => Err(Refusal::staged(format!(
+            "{} leads to several members that have a brick at {}. Give one of {}",
+            spec.host,
+            spec.path,
+            Vec::from_iter(several.iter().map(|(_, it)| it.spec().to_string())).join(", ")
+        ))),
+    }
 }
 
 /// The place of one brick; see [`find_bricks`].
@@ -246,6 +268,24 @@ mod tests {
         let hosts = HostTable::look_up(&cx, &names).now_or_never().unwrap().unwrap();
         let found = names.each_ref().map(|name| hosts.node_at(&view, name));
         assert_eq!(found, [Some(ME), Some(OTHER), Some(ME), None]);
+    }
+
+    #[test]
+    fn an_address_of_two_members_means_neither_of_their_bricks() {
+        let mut view = sample::with_other(sample::view(vec![]));
+        let mut volume = sample::volume("v", &["/b", "/b"]);
+        for (brick, host) in volume.bricks.iter_mut().zip(["former", "present"]) {
+            (brick.node, brick.host) = (NodeId::fresh(), host.to_owned());
+            let hostnames = vec![host.to_owned(), "10.0.0.2".to_owned()];
+            let peer = Peer { id: brick.node, hostnames, state: PeerState::Befriended };
+            Arc::make_mut(&mut view.peers).insert(brick.node, peer);
+        }
+        let name = "10.0.0.2".to_owned();
+        let facts = HostFacts { name: name.clone(), is_me: false, addresses: vec![name.clone()] };
+        let hosts = HostTable { facts: [(name, facts)].into(), ..HostTable::default() };
+        let find = |text| position_of(&view, &volume, &BrickSpec::parse(text).unwrap(), &hosts);
+        assert_eq!(find("present:/b").unwrap(), Some(1));
+        assert!(find("10.0.0.2:/b").unwrap_err().text.ends_with("former:/b, present:/b"));
     }
 
     #[test]
