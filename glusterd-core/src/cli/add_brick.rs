@@ -24,7 +24,7 @@ use crate::ops::{
     Access, AwaitClients, CommandHooks, Commit, FindOpenFile, JoiningBricks, Operation,
     PlanContext, UnmarkBricks,
 };
-use crate::options::{has_client_quorum, set_client_threads};
+use crate::options::{has_client_quorum, refuse_unreachable_quorum, set_client_threads};
 use crate::rpc::Dict;
 use crate::store::Edit;
 use async_trait::async_trait;
@@ -322,9 +322,8 @@ impl Operation for AddBrick {
             refuse_added_shards(cx, volume, &placed).await?;
             refuse_conflicts_of_added(cx, volume, &placed).await?;
         }
-        if after.layout.kind != volume.layout.kind {
-            VolumeGraphs::new(cx).try_kind(&after).map_err(Refusal::staged)?;
-        }
+        refuse_unreachable_quorum(volume, &after)?;
+        VolumeGraphs::new(cx).try_bricks(volume, &after).map_err(Refusal::staged)?;
         let joining = JoiningBricks::between(volume, &after);
         let empty: Vec<String> = match raises && volume.is_started() {
             true => joining.bricks().map(|brick| brick.id.clone()).collect(),

@@ -34,14 +34,36 @@ impl<'a> VolumeGraphs<'a> {
         OptionMap::of(self.facts.release)
     }
 
-    /// Judges what clients and the self-heal daemon are given once a volume is of another kind: options
-    /// that meant nothing before are read then.
+    /// Judges what clients and the self-heal daemon are given once a volume has further bricks: options that meant nothing
+    /// to one set, or to a volume of another kind, are read then.
     ///
     /// # Errors
-    /// The text of the translator that would refuse to start.
-    pub fn try_kind(&self, after: &Volume) -> Result<(), String> {
-        clients(after).try_for_each(|spec| {
-            let graph = graph(after, spec, &self.facts).map_err(shown)?;
+    /// Why the volfile cannot be built, or the text of the translator that would refuse to start.
+    pub fn try_bricks(&self, before: &Volume, after: &Volume) -> Result<(), String> {
+        let Err(why) = self.try_clients(after) else { return Ok(()) };
+        if after.layout.kind != before.layout.kind {
+            return Err(why);
+        }
+        // What is wrong already keeps no disk from being added.
+        if self.try_clients(before).is_err() {
+            return Ok(());
+        }
+        let is_cause = |key: &&str| {
+            let mut without = after.clone();
+            without.options.remove(key);
+            self.try_clients(&without).is_ok()
+        };
+        let causes = Vec::from_iter(after.options.iter().map(|(key, _)| key).filter(is_cause));
+        let advice = match causes.is_empty() {
+            true => String::new(),
+            false => format!(". Reset one of: {}", causes.join(", ")),
+        };
+        Err(format!("The volume could not be mounted with these bricks: {why}{advice}"))
+    }
+
+    fn try_clients(&self, volume: &Volume) -> Result<(), String> {
+        clients(volume).try_for_each(|spec| {
+            let graph = graph(volume, spec, &self.facts).map_err(shown)?;
             check_nodes(self.map(), graph.nodes())?;
             start_faults(graph.nodes()).into_iter().next().map_or(Ok(()), Err)
         })

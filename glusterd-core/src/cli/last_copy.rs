@@ -12,7 +12,7 @@ use crate::ops::{
     ContactPort, FindMounts, FindUnhealed, GetFragmentVersions, GetStatus, NodeError, PlanContext,
     Responses,
 };
-use crate::options::{has_client_quorum, takes_writes};
+use crate::options::{has_client_quorum, refuse_unreachable_quorum, takes_writes};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use uuid::Uuid;
@@ -220,7 +220,7 @@ pub async fn find_silent_thin_arbiter(
 /// For a removal that makes `after` of `volume`.
 ///
 /// # Errors
-/// A set with mounts has a quorum now, and those of its copies that stay have none.
+/// A set with mounts has a quorum now, and those of its copies that stay have none; or they are too few ever to have one.
 pub async fn refuse_quorum_of_fewer(
     cx: &PlanContext<'_>,
     volume: &Volume,
@@ -231,6 +231,7 @@ pub async fn refuse_quorum_of_fewer(
         return Ok(());
     }
     let runs = |brick: &Brick| status.is_online(brick) == Some(true);
+    refuse_unreachable_quorum(volume, after)?;
     let name = &volume.name;
     for (now, then) in
         volume.bricks.chunks(volume.layout.leaf()).zip(after.bricks.chunks(after.layout.leaf()))

@@ -101,6 +101,10 @@ impl QuotaCommand {
         let (quota, objects) = (on("features.quota"), on("features.inode-quota"));
         match self.form {
             form::ENABLE if quota => no("Quota is already enabled"),
+            // The graph of the quota daemon of all volumes has that name for its top.
+            form::ENABLE if volume.name.as_str() == "quotad" => {
+                no("Quota cannot be enabled on a volume that is called quotad")
+            }
             form::ENABLE => Ok(()),
             _ if !quota => no("Quota is disabled, please enable quota"),
             form::ENABLE_OBJECTS if objects => no("Inode Quota is already enabled"),

@@ -21,8 +21,9 @@ pub async fn refuse_rehashed_files(
     change: &OptionChange,
 ) -> Result<(), Refusal> {
     for (before, after) in change.before_and_after(&cx.view.volumes) {
+        let advised = |refusal| placement_refusal(before, after).unwrap_or(refusal);
         if let Some(name) = renamed_attribute(before, after) {
-            refuse_other_attribute(cx, before, name).await?;
+            refuse_other_attribute(cx, before, name).await.map_err(advised)?;
         }
         let expressions = Vec::from_iter(rehashed_names(before, after).into_iter().map(compile));
         if expressions.is_empty() {
@@ -30,7 +31,7 @@ pub async fn refuse_rehashed_files(
         }
         let sets = 0..before.bricks.len() / before.layout.leaf();
         let looked = try_join_all(sets.map(|set| look_at(cx, before, set, &expressions))).await;
-        looked.map_err(|found| refusal(before, &found))?;
+        looked.map_err(|found| advised(refusal(before, &found)))?;
     }
     Ok(())
 }
@@ -85,6 +86,25 @@ async fn look_at(
         }
     }
     listing.is_whole().then_some(()).ok_or_else(|| UNKNOWN.to_owned())
+}
+
+/// If the change is one of `cluster.nufa` or `cluster.switch`, other ways lead on.
+fn placement_refusal(before: &Volume, after: &Volume) -> Option<Refusal> {
+    const OPTIONS: &str =
+        "cluster.extra-hash-regex, cluster.rsync-hash-regex and cluster.dht-xattr-name";
+    let name = &before.name;
+    let text = match (before.own_placement(), after.own_placement()) {
+        (None, Some(key)) => format!(
+            "With {key} clients ignore {OPTIONS}, and might not find files of {name} any more. Reset those of them that are set \
+             first, as the refusal of that says."
+        ),
+        (Some(key), None) => format!(
+            "Without {key} clients go by {OPTIONS}, and might not find the files that were made with it. Reset those of them that \
+             are set first. If all files are older than {key}: gluster volume reset {name} {key} force"
+        ),
+        _ => return None,
+    };
+    Some(Refusal::staged(text))
 }
 
 fn refusal(volume: &Volume, found: &str) -> Refusal {

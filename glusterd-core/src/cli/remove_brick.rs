@@ -96,11 +96,8 @@ impl RemoveBrick {
         if volume.is_moving() {
             return no("Rebalance is in progress. Please retry after completion".to_owned());
         }
-        // Stock's daemon takes the command. These translators choose a brick for a new file whatever the folder's layout says.
-        match ["cluster.nufa", "cluster.switch"]
-            .into_iter()
-            .find(|key| volume.options.is_set_unless_off(key))
-        {
+        // Stock's daemon takes the command.
+        match volume.own_placement() {
             Some(key) => no(format!(
                 "With {key} mounts would go on making files on the bricks that leave, and these would be lost. First: gluster \
                  volume reset {name} {key}"

@@ -8,6 +8,7 @@ use super::common::{self, CommandArgs};
 use super::compression::check_compression;
 use super::exports::{EXPORT_STAYS, change_exports, ended_exports};
 use super::graphs::VolumeGraphs;
+use super::options_in_motion::refuse_options_in_motion;
 use super::rehashed_files::refuse_rehashed_files;
 use super::replication::{keep_hearing, refuse_deafness};
 use super::set::{commit, lifts_quorum, pool, target};
@@ -72,6 +73,7 @@ impl Operation for ResetVolume {
         self.check_start(cx, &reset.change)?;
         check_compression(cx.view, &reset.change)?;
         refuse_other_translators(cx, &reset.change)?;
+        refuse_options_in_motion(cx.view, &reset.change)?;
         // Stock's answer to a reset of all advises `force`, and does not name the options that would go with it.
         if !self.force || request.key.is_none() {
             check_shards(cx, &reset.change).await?;

@@ -10,6 +10,7 @@ use super::compression::check_compression;
 use super::exports::{EXPORT_STAYS, change_exports, end_left_export, ended_exports};
 use super::graphs::VolumeGraphs;
 use super::masters;
+use super::options_in_motion::refuse_options_in_motion;
 use super::rehashed_files::refuse_rehashed_files;
 use super::replication::{refuse_deafness, refuse_unreadable_changelog};
 use super::shards::check_shards;
@@ -24,7 +25,7 @@ use crate::ops::{
 };
 use crate::options::{
     EXPORTED, Needs, NodeFacts, OptionChange, PoolOptions, Set, Target, apply_set,
-    forget_outdated_rebalance, help_text, help_xml, stage_set,
+    forget_outdated_rebalance, help_text, help_xml, refuse_unreachable_quorum, stage_set,
 };
 use crate::rpc::Dict;
 use crate::store::{Edit, View};
@@ -114,6 +115,10 @@ impl Operation for SetVolume {
         let change = apply_set(&pool, &set, &graphs)?;
         check_compression(cx.view, &change)?;
         refuse_other_translators(cx, &change)?;
+        refuse_options_in_motion(cx.view, &change)?;
+        for (before, after) in change.before_and_after(&cx.view.volumes) {
+            refuse_unreachable_quorum(before, after)?;
+        }
         refuse_unreadable_changelog(cx.view, &change)?;
         refuse_snapd_at_other_port(cx.view, &change)?;
         check_changed_needs(cx, &change).await?;

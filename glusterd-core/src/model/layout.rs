@@ -61,6 +61,12 @@ impl Layout {
         self.disperse.saturating_sub(self.redundancy) as usize
     }
 
+    /// Whether GlusterFS's translator refuses to start with it. Stock's daemon creates such a volume.
+    /// Source: xlators/cluster/ec/src/ec.c:56 (v10.3, v11.1).
+    pub fn has_too_many_fragments(&self) -> bool {
+        self.kind == Kind::Disperse && self.needed_fragments() > 16
+    }
+
     /// Bricks in one subvolume.
     pub fn leaf(&self) -> usize {
         match self.kind {
@@ -91,6 +97,13 @@ impl Layout {
             return Err(
                 "For arbiter configuration, replica count must be 3 and arbiter count must be 1",
             );
+        }
+        // Source: xlators/cluster/afr/src/afr-common.c:1108 (v10.3). With more, reads fail.
+        if self.replica > 16 {
+            return Err("a replicated set can have 16 bricks at most");
+        }
+        if self.has_too_many_fragments() {
+            return Err("a dispersed set can have 16 data bricks at most");
         }
         let fits = (1..self.disperse.div_ceil(2)).contains(&self.redundancy);
         match self.kind != Kind::Disperse || fits {

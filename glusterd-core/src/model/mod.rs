@@ -56,7 +56,7 @@ pub use snapshot::{UnownedBricks, VolumeSnapshot};
 pub use snapshot_origin::{BrickMount, SnapshotOf, ZFS, ZFS_SNAPSHOTS};
 pub use task::{Counts, DefragStatus, Progress, Task, TaskKind};
 pub use volume::{
-    Credentials, MISSED_VERSIONS_MAX, OPTIMIZE_IN_REBALANCE, RESTART_BY_HAND, SHARDING, Status,
-    SweptVolume, ThinArbiter, Transport, Volume,
+    Credentials, MISSED_VERSIONS_MAX, NUFA, OPTIMIZE_IN_REBALANCE, RESTART_BY_HAND, SHARDING,
+    SWITCH, Status, SweptVolume, ThinArbiter, Transport, Volume,
 };
 pub use word::is_volfile_word;

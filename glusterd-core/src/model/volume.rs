@@ -19,6 +19,10 @@ pub const SHARDING: &str = "features.shard";
 pub const OPTIMIZE_IN_REBALANCE: &str = "user.lookup-optimize-in-rebalance";
 /// An option of our own: bricks that run may be given other translators, since the administrator restarts them.
 pub const RESTART_BY_HAND: &str = "user.restart-bricks-by-hand";
+/// Mounts make new files on a brick of their own machine.
+pub const NUFA: &str = "cluster.nufa";
+/// Mounts make new files on the sets that a pattern names.
+pub const SWITCH: &str = "cluster.switch";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize_repr, Deserialize_repr)]
 #[repr(u32)]
@@ -302,6 +306,12 @@ impl Volume {
     /// Data is being moved, or a layout fixed.
     pub fn is_moving(&self) -> bool {
         self.task.as_ref().is_some_and(Task::is_running)
+    }
+
+    /// The option by which clients choose a set for a new file whatever the folder's layout says. Their translator then gets none of the
+    /// options of `cluster/distribute`, as in stock.
+    pub fn own_placement(&self) -> Option<&'static str> {
+        [NUFA, SWITCH].into_iter().find(|key| self.options.is_set_unless_off(key))
     }
 
     /// Whether files are moved with `cluster.lookup-optimize` off, which from then on has no effect in the folders that are there (decision

@@ -3,11 +3,29 @@
 //! Facts: xlators/cluster/afr/src/afr.c, afr-transaction.c, xlators/cluster/ec/src/ec-common.h (v10.3).
 
 use super::number::unsigned32;
-use crate::model::{Brick, Kind, Layout, OptionList, Volume};
+use crate::model::{Brick, Kind, Layout, OptionList, Refusal, Volume};
 
 /// Whether clients write to this set of the volume while those of its bricks are up for which `runs` holds.
 pub fn takes_writes(volume: &Volume, set: &[Brick], runs: impl Fn(&Brick) -> bool) -> bool {
     has_client_quorum(&volume.layout, &volume.options, &Vec::from_iter(set.iter().map(runs)))
+}
+
+/// `cluster.quorum-count` is compared with the copies when it is set. The copies and `cluster.quorum-type` can change afterwards.
+///
+/// # Errors
+/// After the change no set would have a quorum, even with all its bricks.
+pub fn refuse_unreachable_quorum(before: &Volume, after: &Volume) -> Result<(), Refusal> {
+    let is_reachable =
+        |it: &Volume| has_client_quorum(&it.layout, &it.options, &vec![true; it.layout.leaf()]);
+    if is_reachable(after) || !is_reachable(before) {
+        return Ok(());
+    }
+    Err(Refusal::staged(format!(
+        "cluster.quorum-count is more than the {} copies, so that every write would fail. First lower it, or: gluster volume reset {} \
+         cluster.quorum-count",
+        after.layout.leaf(),
+        after.name
+    )))
 }
 
 /// `up`: for each brick of one set, in their order, whether it runs. `options`: those of the volume. A thin arbiter does not count:

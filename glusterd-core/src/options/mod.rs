@@ -38,7 +38,7 @@ mod value;
 
 pub use address::{admits, admits_to_directory, directory_host_names, host_names};
 pub use apply::{OptionChange, apply_set, switch_ganesha};
-pub use client_quorum::{has_client_quorum, takes_writes};
+pub use client_quorum::{has_client_quorum, refuse_unreachable_quorum, takes_writes};
 pub use conversions::check_conversion;
 pub use creation::{refresh_op_versions, set_client_threads, set_creation_defaults};
 pub use facts::{NodeFacts, OldClient};

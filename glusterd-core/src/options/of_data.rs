@@ -1,7 +1,7 @@
 //! Options that cannot be set back by themselves: what the bricks hold, or how mounted clients reach it, depends on them.
 
 use super::of_process::is_of_process;
-use crate::model::{DefragStatus, SHARDING, Task, TaskKind, Volume, boolean};
+use crate::model::{DefragStatus, NUFA, SHARDING, SWITCH, Task, TaskKind, Volume, boolean};
 
 /// The option with which mounts and bricks compress what they send each other.
 pub const COMPRESSION: &str = "network.compression";
@@ -19,6 +19,8 @@ const KEYS: &[&str] = &[
     EXTRA_REGEX,
     RSYNC_REGEX,
     LAYOUT_ATTRIBUTE,
+    NUFA,
+    SWITCH,
     // Files would get former times back.
     CTIME,
     // Archived files would read as empty.
@@ -92,13 +94,18 @@ fn may_be_spread(volume: &Volume) -> bool {
 /// The options by which names are hashed, with their defaults.
 const EXPRESSIONS: [(&str, &str); 2] = [(EXTRA_REGEX, "none"), (RSYNC_REGEX, r"^\.(.+)\.[^.]+$")];
 
+/// The value of an option of `cluster/distribute` that reaches clients.
+fn in_effect<'v>(volume: &'v Volume, key: &str) -> Option<&'v str> {
+    volume.options.value(key).filter(|_| volume.own_placement().is_none())
+}
+
 fn expressions(volume: &Volume) -> [&str; 2] {
     EXPRESSIONS
-        .map(|(key, default)| volume.options.value(key).map_or(default, |it| it.trim_matches('"')))
+        .map(|(key, default)| in_effect(volume, key).map_or(default, |it| it.trim_matches('"')))
 }
 
 fn asks_all_sets(volume: &Volume) -> bool {
-    volume.options.flag(LOOKUP_OPTIMIZE) == Some(false)
+    in_effect(volume, LOOKUP_OPTIMIZE).and_then(boolean) == Some(false)
         && volume
             .options
             .value("cluster.lookup-unhashed")
@@ -137,7 +144,7 @@ pub fn forget_outdated_rebalance(before: &Volume, after: &mut Volume) {
 /// Facts: xlators/cluster/dht/src/dht-shared.c:833 (v10.3).
 pub fn renamed_attribute<'v>(before: &'v Volume, after: &'v Volume) -> Option<&'v str> {
     let [old, new] = [before, after]
-        .map(|it| it.options.value(LAYOUT_ATTRIBUTE).unwrap_or("trusted.glusterfs.dht"));
+        .map(|it| in_effect(it, LAYOUT_ATTRIBUTE).unwrap_or("trusted.glusterfs.dht"));
     (may_be_spread(before) && old != new).then_some(new)
 }
 
@@ -150,6 +157,10 @@ pub fn is_needed_by_files(volume: &Volume, key: &str) -> bool {
     let is_needed = match key {
         SHARDING | CTIME => with_stale_attributes(volume).any(|it| it == key),
         EXTRA_REGEX | RSYNC_REGEX | LAYOUT_ATTRIBUTE => may_be_spread(volume),
+        // Without them the options that stay would take effect.
+        NUFA | SWITCH => {
+            may_be_spread(volume) && (has_regex || volume.options.contains(LAYOUT_ATTRIBUTE))
+        }
         LOOKUP_OPTIMIZE => may_be_spread(volume) && has_regex && !is_on(key),
         // `glusterfind`, or a replication session that may be made again, does not notice a gap in the changelog that has ended
         // while the brick was down (xlators/features/changelog/src/changelog.c:2280, v10.3).
@@ -197,6 +208,9 @@ mod tests {
         check("cluster.extra-hash-regex=a", "cluster.extra-hash-regex=a k=1", &[]);
         check("", "cluster.rsync-hash-regex=none", &[r"^\.(.+)\.[^.]+$"]);
         check("", "cluster.extra-hash-regex=a cluster.lookup-optimize=off", &[]);
+        check("cluster.extra-hash-regex=a", "cluster.extra-hash-regex=a cluster.nufa=on", &["a"]);
+        check("cluster.extra-hash-regex=a cluster.switch=on", "cluster.extra-hash-regex=a", &["a"]);
+        check("cluster.nufa=on", "cluster.extra-hash-regex=a cluster.nufa=on", &[]);
         check(
             "",
             "cluster.extra-hash-regex=a cluster.lookup-optimize=off cluster.lookup-unhashed=auto",
@@ -235,6 +249,8 @@ mod tests {
         check("features.ctime=off features.shard=off cluster.dht-xattr-name=trusted.x", true);
         check("features.worm-file-level=on features.retention-mode=enterprise", true);
         check("cluster.extra-hash-regex=a cluster.lookup-optimize=off", true);
+        check("cluster.extra-hash-regex=a cluster.nufa=on", true);
+        check("cluster.nufa=on", false);
         check("changelog.changelog=on changelog.capture-del-path=on storage.build-pgfid=on", true);
         check(
             "features.ctime=on cluster.lookup-optimize=off features.retention-mode=enterprise",

@@ -24,6 +24,7 @@ const CHECKS: &[(&str, NodeCheck)] = &[
 
 /// Options that choose among a translator's subvolumes: key, type of the translator, its name for the option, and the check.
 const CHOICES: &[(&str, &str, &str, NodeCheck)] = &[
+    ("cluster.local-volume-name", "cluster/nufa", "local-volume-name", local_name),
     ("cluster.read-subvolume", "cluster/replicate", "read-subvolume", read_name),
     ("cluster.read-subvolume-index", "cluster/replicate", "read-subvolume-index", read_index),
     ("cluster.switch-pattern", "cluster/switch", "pattern.switch.case", switch_pattern),
@@ -86,6 +87,11 @@ fn has_child(node: &TranslatorNode, nodes: &[TranslatorNode], name: &str) -> boo
 fn read_name(node: &TranslatorNode, nodes: &[TranslatorNode]) -> Result<(), String> {
     let Some(name) = node.options.value("read-subvolume") else { return Ok(()) };
     unless(has_child(node, nodes, name), || format!("{name} not a subvolume"))
+}
+
+fn local_name(node: &TranslatorNode, nodes: &[TranslatorNode]) -> Result<(), String> {
+    let Some(name) = node.options.value("local-volume-name") else { return Ok(()) };
+    unless(nodes.iter().any(|it| it.name == name), || format!("{name} not a subvolume"))
 }
 
 fn read_index(node: &TranslatorNode, _: &[TranslatorNode]) -> Result<(), String> {

@@ -20,9 +20,9 @@ const RESTARTS_MAX: usize = 3;
 const RESTARTS_TIME: Duration = Duration::from_secs(3600);
 
 /// Every node heals for every such volume, with or without bricks of it. The volume options that
-/// switch healing off work inside the process.
+/// switch healing off work inside the process. A volume that it cannot load would end it for all.
 pub fn is_served(volume: &Volume) -> bool {
-    volume.is_started() && (SELF_HEAL.needs)(volume)
+    volume.is_started() && (SELF_HEAL.needs)(volume) && !volume.layout.has_too_many_fragments()
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

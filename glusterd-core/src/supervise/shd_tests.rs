@@ -1,5 +1,6 @@
 use super::*;
 use crate::host::Dirs;
+use crate::model::{Kind, Layout};
 use crate::supervise::LaunchSettings;
 use crate::supervise::record::Running;
 use crate::supervise::sample::{name, view, volume};
@@ -70,6 +71,10 @@ fn started_volumes_that_can_heal_are_served() {
     v.status = crate::model::Status::Stopped;
     check(&v, false);
     check(&volume("v", &["/a"]), false);
+    for (disperse, want) in [(18, true), (19, false)] {
+        let layout = Layout { kind: Kind::Disperse, disperse, redundancy: 2, ..Layout::DISTRIBUTE };
+        check(&Volume { layout, ..volume("v", &["/a", "/b"]) }, want);
+    }
 }
 
 /// As a stock daemon was seen to start it.

@@ -7,7 +7,7 @@
 use super::VolgenError;
 use super::cluster::{client, distribute};
 use super::debug;
-use super::engine::{Build, bytes, client_logs, plain, switch};
+use super::engine::{Build, bytes, client_logs, plain, switch, write};
 use super::graph::Graph;
 use crate::model::{Kind, boolean};
 
@@ -24,7 +24,8 @@ pub(super) fn graph(mut build: Build<'_>, variant: Variant) -> Result<Graph, Vol
     features(&mut graph, &build, variant)?;
     rewrite_root_squash(&mut build)?;
     rewrite_send_gids(&mut build);
-    if build.volume.is_moving() && build.volume.suspends_lookup_optimize() {
+    let asks_all_sets = build.volume.is_moving() && build.volume.suspends_lookup_optimize();
+    if asks_all_sets {
         build.options.set("cluster.lookup-optimize", "off");
     }
     if variant == Variant::Fuse {
@@ -42,6 +43,12 @@ pub(super) fn graph(mut build: Build<'_>, variant: Variant) -> Result<Graph, Vol
     graph.stack("debug/io-stats", top);
     client_logs(&mut graph, &build);
     plain(&mut graph, &build);
+    if asks_all_sets {
+        // The table's row does not reach these two.
+        for kind in ["cluster/nufa", "cluster/switch"] {
+            write(&mut graph, &build, kind, "lookup-optimize", "off");
+        }
+    }
     Ok(graph)
 }
 

@@ -7,8 +7,8 @@
 
 use super::VolgenError;
 use super::engine::{Build, set_ssl};
-use super::graph::Graph;
-use crate::model::{DAEMON_PORT, Kind};
+use super::graph::{Graph, LEAVING_CHILDREN};
+use crate::model::{DAEMON_PORT, Kind, NUFA, SWITCH};
 
 /// Adds a `protocol/client` node; `host` is missing where glusterd's portmapper is not asked.
 pub(super) fn client(
@@ -150,7 +150,7 @@ pub(super) fn distribute(
     let leaving = leaving(graph, build, &children);
     let at = graph.add_over(distribute_kind(build)?, top, children);
     if !leaving.is_empty() {
-        graph.node(at).set("decommissioned-bricks", leaving.join(","));
+        graph.node(at).set(LEAVING_CHILDREN, leaving.join(","));
     }
     Ok(())
 }
@@ -159,7 +159,7 @@ pub(super) fn distribute(
 /// text is taken for these two, and one that is no boolean counts as set.
 fn distribute_kind(build: &Build<'_>) -> Result<&'static str, VolgenError> {
     let on = |key| build.volume.options.is_set_unless_off(key);
-    match (on("cluster.nufa"), on("cluster.switch")) {
+    match (on(NUFA), on(SWITCH)) {
         (true, true) => Err(VolgenError::new("nufa and switch cannot be set together")),
         (true, false) => Ok("cluster/nufa"),
         (false, true) => Ok("cluster/switch"),

@@ -9,7 +9,11 @@
 use crate::model::OptionList;
 use crate::options::TranslatorNode;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fmt::Write;
+
+/// The option that names children whose files are to move away. A name that no child has keeps the node from starting.
+pub(super) const LEAVING_CHILDREN: &str = "decommissioned-bricks";
 
 /// The last node is the top.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -77,6 +81,29 @@ impl Graph {
         self.top().children.extend(first..shift);
     }
 
+    /// Gives a further name to nodes that share theirs, since a volfile with one name twice cannot be read. The top and its children
+    /// keep theirs: processes find volumes by these.
+    pub(super) fn make_names_unique(&mut self) {
+        let Some(top) = self.nodes.len().checked_sub(1) else { return };
+        let kept = BTreeSet::from_iter(self.nodes[top].children.iter().copied().chain([top]));
+        let mut taken = BTreeSet::from_iter(kept.iter().map(|at| self.nodes[*at].name.clone()));
+        for at in (0..top).filter(|at| !kept.contains(at)) {
+            let former = self.nodes[at].name.clone();
+            if taken.insert(former.clone()) {
+                continue;
+            }
+            let name = format!("{former}.{at}");
+            for parent in self.nodes.iter_mut().filter(|node| node.children.contains(&at)) {
+                let Some(leaving) = parent.options.value(LEAVING_CHILDREN) else { continue };
+                let leaving =
+                    leaving.split(',').map(|it| if it == former { name.as_str() } else { it });
+                let leaving = Vec::from_iter(leaving).join(",");
+                parent.set(LEAVING_CHILDREN, leaving);
+            }
+            self.nodes[at].name = name;
+        }
+    }
+
     /// The volfile.
     pub fn text(&self) -> String {
         let mut out = String::with_capacity(self.nodes.len() * 256);
@@ -119,6 +146,22 @@ impl Graph {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn nodes_of_one_name_get_another_one_below_the_volumes() {
+        let mut graph = Graph::default();
+        graph.stack("features/quotad", "quotad".into());
+        for volume in ["v", "old", "v-client-0"] {
+            let mut below = Graph::default();
+            below.stack("protocol/client", "v-client-0".into());
+            below.stack("cluster/distribute", volume.into()).set(LEAVING_CHILDREN, "v-client-0");
+            graph.absorb(below, 1);
+        }
+        graph.make_names_unique();
+        let names = Vec::from_iter(graph.nodes().iter().map(|node| node.name.as_str())).join(" ");
+        assert_eq!(names, "v-client-0.0 v-client-0 v-client-0.2 old v-client-0.4 v quotad");
+        assert_eq!(graph.nodes()[3].options.value(LEAVING_CHILDREN), Some("v-client-0.2"));
+    }
 
     #[test]
     fn text_is_bottom_up_and_options_newest_first() {

@@ -133,11 +133,13 @@ pub fn service_graph(
 ) -> Result<Graph, VolgenError> {
     let served: Vec<&Volume> =
         volumes.values().map(|volume| &**volume).filter(|v| service.serves(v)).collect();
-    let graph = match service {
+    let mut graph = match service {
         ServiceVolfile::Quotad => services::quotad(&served, facts),
         ServiceVolfile::Bitd | ServiceVolfile::Scrub => services::bit_rot(service, &served, facts),
-    };
-    graph.map(|graph| without_unfit_choices(graph, &[]))
+    }?;
+    // A renamed volume keeps the ids of its bricks, and a new volume of its former name gets the same.
+    graph.make_names_unique();
+    Ok(without_unfit_choices(graph, &[]))
 }
 
 /// Every volfile of a volume: name inside the volume's directory, and text.

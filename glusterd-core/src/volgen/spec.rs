@@ -92,7 +92,9 @@ impl ServiceVolfile {
             ServiceVolfile::Quotad => "features.quota",
             ServiceVolfile::Bitd | ServiceVolfile::Scrub => "features.bitrot",
         };
-        volume.is_started() && volume.options.is_on(key)
+        // A volume that quotad cannot load would end it for all.
+        let is_loadable = self != ServiceVolfile::Quotad || !volume.layout.has_too_many_fragments();
+        volume.is_started() && volume.options.is_on(key) && is_loadable
     }
 }
 

@@ -18,6 +18,7 @@ mod compare;
 mod coordinator;
 mod corrupted;
 mod crash;
+mod dependent_options;
 mod dice;
 mod documents;
 mod events;

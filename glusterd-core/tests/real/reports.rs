@@ -223,6 +223,32 @@ fn a_copy_is_healed_after_its_volumes_name_was_replaced_in_all_files() {
     field.each(&NODES, |node| assert_eq!(field.node(node).sh(ids).out, "3\n"));
 }
 
+/// The renamed volume keeps the ids of its bricks, and one process has the clients of all volumes.
+#[test]
+fn quota_goes_on_when_a_renamed_volumes_former_name_is_used_again() {
+    let field = pool();
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v");
+    field.agree(&NODES).unwrap();
+    rename_in_the_files(&field);
+    await_only_volume(&field, "new");
+    field.until("a start", SETTLE, |field| field.gluster(2, "volume start new").exit == 0);
+    field.must(1, "volume quota new enable");
+    field.must(1, "volume quota new limit-usage / 1GB");
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/second");
+    field.must(1, "volume start v");
+    field.must(1, "volume quota v enable");
+    field.until("the quota daemons", SETTLE, |field| {
+        let status = field.must(1, "volume status new quotad");
+        status.lines().filter(|it| it.starts_with("Quota Daemon") && it.contains(" Y ")).count()
+            == 3
+    });
+    field.mount("new");
+    assert!(field.must(1, "volume quota new list").contains("1.0GB"));
+    field.must(1, "volume create quotad node1:/srv/b/third force");
+    field.must(1, "volume start quotad");
+    assert!(field.gluster(1, "volume quota quotad enable").err.contains("is called quotad"));
+}
+
 #[test]
 fn a_started_volume_is_renamed_only_if_somebody_says_so() {
     for (side, name) in [("service", "v"), ("files", "new")] {
