@@ -2,6 +2,7 @@
 
 use super::field::{Backend, Field, Plan};
 use super::former_bricks::{must, refused, with_mounted};
+use super::sandbox::is_release_11;
 
 /// Runs the script in a mount that is made for it.
 #[track_caller]
@@ -79,7 +80,10 @@ fn no_volume_gets_bricks_with_which_it_cannot_be_mounted() {
             "volume create wide disperse {count} redundancy 2 node1:/srv/b/w{{1..{count}}} force"
         )
     };
-    refused(&field, &create(19), "16 data bricks at most");
+    // The CLI of GlusterFS 11 refuses it by itself.
+    let too_many =
+        if is_release_11() { "less than or equal to 16" } else { "16 data bricks at most" };
+    refused(&field, &create(19), too_many);
     field.must(1, &create(18));
     refused(
         &field,
