@@ -299,7 +299,9 @@ impl Host for RealHost {
     }
 
     async fn probe_disk(&self, path: &str) {
-        let _answered = self.run(&write_probe(path), Duration::MAX).await;
+        if let Err(error) = self.run(&write_probe(path), Duration::MAX).await {
+            tracing::warn!(path, %error, "a brick's disk is taken to answer, since dd cannot be run");
+        }
     }
 
     async fn folder_identity(&self, path: &str) -> io::Result<String> {

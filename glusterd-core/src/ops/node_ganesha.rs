@@ -111,7 +111,13 @@ impl LocalNode {
         };
         match export_id(&call("ShowExports", None).await?, volume) {
             Some(id) => call("RemoveExport", Some(id)).await.map(drop),
-            None => Ok(()),
+            None => {
+                tracing::warn!(
+                    volume,
+                    "NFS-Ganesha lists no export of this volume, so none is removed"
+                );
+                Ok(())
+            }
         }
     }
 
@@ -122,24 +128,21 @@ impl LocalNode {
             |error| Refusal::staged(format!("{failed} {}", crate::host::reason(&error)));
         let file = format!("{SHARED}/{CONF}");
         let conf = self.host.text_if_there(&file, CONF_BYTES_MAX).await.map_err(with_reason)?;
-        match taken_for(&conf, volume) {
-            _ if !on && deletes_others(&conf, volume) => {
-                let without = without_export(&conf, volume);
-                let (mode, _) =
-                    self.host.read_file(&file, CONF_BYTES_MAX).await.map_err(with_reason)?;
-                self.host.write_file(&file, mode, without.as_bytes()).await.map_err(with_reason)?;
-                let export = format!("{SHARED}/exports/{}", export_file(volume));
-                self.host.unlink(&export).await.map_err(with_reason)
-            }
-            Some(other) if on && !includes(&conf, volume) => Err(Refusal::staged(format!(
+        if !on && deletes_others(&conf, volume) {
+            let without = without_export(&conf, volume);
+            let (mode, _) =
+                self.host.read_file(&file, CONF_BYTES_MAX).await.map_err(with_reason)?;
+            self.host.write_file(&file, mode, without.as_bytes()).await.map_err(with_reason)?;
+            let export = format!("{SHARED}/exports/{}", export_file(volume));
+            return self.host.unlink(&export).await.map_err(with_reason);
+        }
+        if let Some(other) = taken_for(&conf, volume).filter(|_| on && !includes(&conf, volume)) {
+            return Err(Refusal::staged(format!(
                 "{failed} GlusterFS's script takes the export of {other} for that of {volume}. Export {volume} before {other}, or write \
                  its export and its %include line in {SHARED} by hand first."
-            ))),
-            _ => {
-                let arguments = [SHARED, on_or_off(on), volume];
-                self.script("create-export-ganesha.sh", &arguments, failed).await
-            }
+            )));
         }
+        self.script("create-export-ganesha.sh", &[SHARED, on_or_off(on), volume], failed).await
     }
 
     /// The script puts the state of `rpc.statd` on the shared storage, whose root is closed to users. Where the script's group for it

@@ -101,6 +101,9 @@ fn a_disk_that_does_not_answer_is_exchanged() {
     finds(&sandbox, &[], 0);
 }
 
+/// Mounts a file system that can be frozen at `/srv/b/disk`, and at `/mnt/m` too.
+pub const OWN_DISK: &str = "cd /srv/b && truncate -s 320M image && mkfs.xfs -q image && mkdir disk && mount -o loop image disk && mount --bind disk /mnt/m";
+
 /// A file system that stays frozen keeps its loop device and its writers beyond the sandbox.
 pub struct Thaw<'a>(pub &'a Sandbox);
 
@@ -112,8 +115,7 @@ impl Drop for Thaw<'_> {
 
 /// The first brick of `v` has a file system of its own, which is also mounted at `/mnt/m`, and frozen.
 fn freeze_a_brick(sandbox: &Sandbox) -> Thaw<'_> {
-    let disk = "cd /srv/b && truncate -s 320M image && mkfs.xfs -q image && mkdir disk && mount -o loop image disk && mount --bind disk /mnt/m";
-    assert_eq!(sandbox.sh(disk).exit, 0);
+    assert_eq!(sandbox.sh(OWN_DISK).exit, 0);
     sandbox.must("volume create v replica 2 node1:/srv/b/disk/v node1:/srv/b/v force");
     sandbox.must("volume set v storage.health-check-interval 1");
     sandbox.must("volume start v");

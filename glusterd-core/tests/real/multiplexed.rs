@@ -1,7 +1,7 @@
 //! A process that carries bricks of several volumes: none of them suffers from what is done to another one.
 
 use super::field::{Backend, Field, Plan, SETTLE};
-use super::findings::Thaw;
+use super::findings::{OWN_DISK, Thaw};
 use super::former_bricks::{must, refused};
 use super::forming::bricks;
 use super::unreadable::is_online;
@@ -192,10 +192,7 @@ fn a_brick_gets_no_second_process_while_a_shared_one_stalls() {
 fn a_brick_on_a_frozen_disk_keeps_no_client_from_the_other_volumes() {
     let field = multiplexed(&["v"]);
     let node = field.node(1);
-    must(
-        node,
-        "cd /srv/b && truncate -s 320M image && mkfs.xfs -q image && mkdir disk && mount -o loop image disk && mount --bind disk /mnt/m",
-    );
+    must(node, OWN_DISK);
     field.must(1, "volume create frozen node1:/srv/b/disk/b force");
     field.must(1, "volume start frozen");
     assert_eq!(process_counts(&field), [1; 3]);
