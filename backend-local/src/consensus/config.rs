@@ -43,6 +43,13 @@ impl Default for ElectionTiming {
     }
 }
 
+impl ElectionTiming {
+    /// How long a member waits for the answer to a heartbeat or to a request for a vote. Masters need a shorter round trip.
+    pub fn answer_timeout(&self) -> Duration {
+        Duration::from_millis(self.election_ms.0.saturating_sub(1))
+    }
+}
+
 impl MemberConfig {
     /// The Raft crate's settings for a member of this cluster. The log keeps a fifth of `snapshot_every`
     /// entries behind a snapshot, for members that lag.
@@ -52,7 +59,8 @@ impl MemberConfig {
     pub fn raft(&self, cluster: ClusterId) -> Result<Arc<Config>, String> {
         let config = Config {
             cluster_name: cluster.to_string(),
-            heartbeat_interval: self.timing.heartbeat_ms,
+            // The crate waits no longer than this for an answer. `node/heartbeats.rs` sends them more often.
+            heartbeat_interval: self.timing.answer_timeout().as_millis() as u64,
             election_timeout_min: self.timing.election_ms.0,
             election_timeout_max: self.timing.election_ms.1,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_every),

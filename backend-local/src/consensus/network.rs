@@ -97,6 +97,11 @@ impl PeerClient {
     }
 }
 
+/// Just before the Raft crate gives the call up, so that the transport notes who was not reached. The crate's own margin is a quarter.
+fn answer_timeout(option: &RPCOption) -> Duration {
+    option.hard_ttl() * 19 / 20
+}
+
 fn unexpected<T>(reply: &PeerResponse) -> RpcResult<T> {
     Err(NetworkError::from_string(format!("an answer to another question: {reply:?}")).into())
 }
@@ -116,10 +121,10 @@ impl RaftNetworkV2<Types> for PeerClient {
             commit: rpc.leader_commit.as_ref().map(LogIdForm::from),
         };
         let bytes: usize = rpc.entries.iter().map(crate::consensus::raft_types::weight).sum();
-        // The Raft crate allows the time of a heartbeat, in which a large entry would never get through a slow
+        // The Raft crate allows the time for a heartbeat's answer, in which a large entry would never get through a slow
         // network.
         let extra = if bytes == 0 { Duration::ZERO } else { REPLICATION_TIMEOUT };
-        let limit = option.soft_ttl() + extra + Duration::from_micros(bytes as u64);
+        let limit = answer_timeout(&option) + extra + Duration::from_micros(bytes as u64);
         match self.call(request, limit).await? {
             PeerResponse::Append(reply) => Ok(match reply {
                 AppendReply::Success => AppendEntriesResponse::Success,
@@ -177,7 +182,7 @@ impl RaftNetworkV2<Types> for PeerClient {
             to: *req.to_node_id(),
             last: req.last_log_id().map(LogIdForm::from),
         };
-        match self.call(request, option.soft_ttl()).await? {
+        match self.call(request, answer_timeout(&option)).await? {
             // The leader tries again by its own timing, as if there were no response.
             PeerResponse::Transferred(true) => Ok(Ok(())),
             PeerResponse::Transferred(false) => {
@@ -204,7 +209,7 @@ impl PeerClient {
             transfer: rpc.leadership_transfer,
             pre,
         };
-        match self.call(request, option.soft_ttl()).await? {
+        match self.call(request, answer_timeout(&option)).await? {
             PeerResponse::Vote { vote, granted, last } => {
                 Ok(VoteResponse::new(Vote::from(vote), last.map(LogId::from), granted))
             }

@@ -1,5 +1,6 @@
 //! Connections to the other masters: one for each member and class of traffic, opened when it is needed.
 //!
+//! An attempt to connect goes on when the call that began it has given up: it takes several round trips, and a heartbeat waits for one.
 //! After a failed attempt there is a short pause before the next one, unless the member's address has changed.
 
 use crate::consensus::peer_protocol::{
@@ -7,7 +8,7 @@ use crate::consensus::peer_protocol::{
 };
 use crate::consensus::raft_types::MemberInfo;
 use crate::transport::connection::StoreConnection;
-use crate::transport::dial::{DialConfig, DialError};
+use crate::transport::dial::{DialConfig, DialError, HANDSHAKE_TIMEOUT};
 use crate::transport::protocol::{Purpose, StoreRequest, StoreResponse};
 use async_trait::async_trait;
 use parking_lot::Mutex;
@@ -15,24 +16,40 @@ use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
-/// How long connecting may take.
-const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a call waits for a connection. Another member may lead by then.
+const CONNECTION_WAIT: Duration = Duration::from_secs(2);
 /// Pause after a failed attempt.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-type SharedPeerConnection = Arc<tokio::sync::Mutex<PeerConnection>>;
+/// The address, and the connection to it. An attempt to connect holds the lock.
+type SharedPeerConnection = (String, Arc<tokio::sync::Mutex<PeerConnection>>);
 
 #[derive(Default, derive_more::Debug)]
 #[debug("PeerPool({} connections)", self.connections.lock().len())]
 pub struct PeerPool {
     dial: OnceLock<DialConfig>,
     connections: Mutex<HashMap<(u64, TrafficClass), SharedPeerConnection>>,
-    lost_contacts: Mutex<HashMap<u64, LostContact>>,
+    lost_contacts: Arc<LostContacts>,
+}
+
+/// The members that were not reached the last time.
+#[derive(Default)]
+struct LostContacts(Mutex<HashMap<u64, LostContact>>);
+
+impl LostContacts {
+    /// Keeps the time of the first call that did not reach the member.
+    fn record(&self, of: u64) {
+        let now = LostContact { since: Instant::now(), time: SystemTime::now() };
+        self.0.lock().entry(of).or_insert(now);
+    }
+
+    fn forget(&self, of: u64) {
+        self.0.lock().remove(&of);
+    }
 }
 
 #[derive(Default)]
 struct PeerConnection {
-    address: String,
     connected: Option<Arc<StoreConnection>>,
     failed: Option<(Instant, String)>,
 }
@@ -48,10 +65,18 @@ impl PeerPool {
         self.dial.get()
     }
 
-    /// Records the first call that did not reach a member.
-    fn record_lost_contact(&self, of: u64) {
-        let now = LostContact { since: Instant::now(), time: SystemTime::now() };
-        self.lost_contacts.lock().entry(of).or_insert(now);
+    fn shared_connection(
+        &self,
+        to: u64,
+        class: TrafficClass,
+        address: &str,
+    ) -> Arc<tokio::sync::Mutex<PeerConnection>> {
+        let mut connections = self.connections.lock();
+        let known = connections.entry((to, class)).or_default();
+        if known.0 != address {
+            *known = (address.to_owned(), Arc::default());
+        }
+        known.1.clone()
     }
 
     async fn connected(
@@ -63,12 +88,7 @@ impl PeerPool {
         let address = member.address.as_str();
         let not_sent = |why: String| PeerCallError::NotSent(format!("{address}: {why}"));
         let dial = self.dial.get().ok_or_else(|| not_sent("not listening yet".into()))?;
-        let shared = self.connections.lock().entry((to, class)).or_default().clone();
-        let mut connection = shared.lock().await;
-        if connection.address != address {
-            *connection =
-                PeerConnection { address: address.to_owned(), ..PeerConnection::default() };
-        }
+        let mut connection = self.shared_connection(to, class, address).lock_owned().await;
         if let Some(connected) =
             connection.connected.as_ref().filter(|connected| !connected.is_over())
         {
@@ -80,25 +100,40 @@ impl PeerPool {
             return Err(not_sent(why.clone()));
         }
         dial.expect_member(address, &member.name);
-        match StoreConnection::dial(dial, address, Purpose::Raft, DIAL_TIMEOUT).await {
+        let (dial, address, lost_contacts) =
+            (dial.clone(), address.to_owned(), self.lost_contacts.clone());
+        let dialing = tokio::spawn(async move {
+            let connected = connection.connect(dial, address).await;
+            match connected {
+                Ok(_) => lost_contacts.forget(to),
+                Err(_) => lost_contacts.record(to),
+            }
+            connected
+        });
+        dialing.await.map_err(|error| error.to_string()).flatten().map_err(not_sent)
+    }
+}
+
+impl PeerConnection {
+    async fn connect(
+        &mut self,
+        dial: DialConfig,
+        address: String,
+    ) -> Result<Arc<StoreConnection>, String> {
+        match StoreConnection::dial(&dial, &address, Purpose::Raft, HANDSHAKE_TIMEOUT).await {
             Ok(connected) => {
-                let connected = Arc::new(connected);
-                self.lost_contacts.lock().remove(&to);
-                connection.connected = Some(connected.clone());
-                connection.failed = None;
-                Ok(connected)
+                self.failed = None;
+                Ok(self.connected.insert(Arc::new(connected)).clone())
             }
             Err(refused) => {
                 if let DialError::Ended(report) = refused {
-                    // Asking the others takes longer than this call may.
-                    let (dial, address) = (dial.clone(), address.to_owned());
-                    tokio::spawn(async move {
-                        dial.cluster_end.check(&dial, &address, report).await;
-                    });
+                    // Asking the others takes longer than a call may.
+                    tokio::spawn(
+                        async move { dial.cluster_end.check(&dial, &address, report).await },
+                    );
                 }
-                self.record_lost_contact(to);
-                connection.failed = Some((Instant::now(), refused.to_string()));
-                Err(not_sent(refused.to_string()))
+                self.failed = Some((Instant::now(), refused.to_string()));
+                Err(refused.to_string())
             }
         }
     }
@@ -116,24 +151,24 @@ impl PeerTransport for PeerPool {
     ) -> Result<PeerResponse, PeerCallError> {
         let deadline = Instant::now() + timeout;
         let dialing = self.connected(to, member, class);
-        let connected = match tokio::time::timeout_at(deadline.into(), dialing).await {
+        let connected = match tokio::time::timeout(timeout.min(CONNECTION_WAIT), dialing).await {
             Ok(connected) => connected?,
             Err(_) => {
                 // A machine that is down does not even refuse the connection.
-                self.record_lost_contact(to);
+                self.lost_contacts.record(to);
                 return Err(PeerCallError::NotSent(format!("{}: no connection", member.address)));
             }
         };
         let left = deadline.saturating_duration_since(Instant::now());
         match connected.call(StoreRequest::Peer { to, request }, left).await? {
             StoreResponse::Peer(reply) => {
-                self.lost_contacts.lock().remove(&to);
+                self.lost_contacts.forget(to);
                 Ok(reply)
             }
             StoreResponse::Refused(_) => {
                 connected.end();
                 self.dial.get().inspect(|dial| dial.reject(&member.address));
-                self.record_lost_contact(to);
+                self.lost_contacts.record(to);
                 Err(PeerCallError::NotSent("another member listens there by now".to_owned()))
             }
             other => Err(PeerCallError::Lost(format!("an answer to another question: {other:?}"))),
@@ -141,6 +176,6 @@ impl PeerTransport for PeerPool {
     }
 
     fn lost_contact(&self, of: u64) -> Option<LostContact> {
-        self.lost_contacts.lock().get(&of).copied()
+        self.lost_contacts.0.lock().get(&of).copied()
     }
 }

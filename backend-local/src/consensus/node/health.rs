@@ -80,7 +80,9 @@ impl RaftNode {
         let silent: Vec<String> = silent.collect();
         let (needed, all) = (voters.len() / 2 + 1, voters.len());
         match silent.is_empty() {
-            true => format!("no quorum: {needed} of {all} masters have to agree on a leader"),
+            true => format!(
+                "no quorum: {needed} of {all} masters have to agree on a leader, over links with a round trip below 0.5 s"
+            ),
             false => {
                 let silent = silent.join(", ");
                 format!("no quorum: {needed} of {all} masters are needed, missing: {silent}")

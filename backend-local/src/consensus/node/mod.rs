@@ -8,6 +8,7 @@ mod early_election;
 mod expiry;
 mod full_disk;
 mod health;
+mod heartbeats;
 mod joint_configuration;
 mod membership;
 mod one_way;
@@ -17,7 +18,7 @@ mod requests;
 mod single_voter;
 mod voters;
 
-use crate::consensus::config::MemberConfig;
+use crate::consensus::config::{ElectionTiming, MemberConfig};
 use crate::consensus::directory::{StoreDirectory, StoreIdentity, random_id, storage_error};
 use crate::consensus::disk::StoreDisk;
 use crate::consensus::log::RaftLog;
@@ -56,6 +57,7 @@ pub struct RaftNode {
     pub applied: Arc<AppliedState>,
     pub disk: Arc<StoreDisk>,
     raft: Raft,
+    timing: ElectionTiming,
     voting: Arc<Voting>,
     transport: Arc<dyn PeerTransport>,
     deadlines: SessionDeadlines,
@@ -150,6 +152,7 @@ impl RaftNode {
             applied,
             disk,
             raft,
+            timing: config.timing,
             voting,
             transport,
             deadlines: SessionDeadlines::default(),
@@ -197,6 +200,7 @@ impl RaftNode {
             self.spawn(peer_reports::run(Arc::downgrade(&self), others));
             self.spawn(early_election::run(Arc::downgrade(&self), self.incarnation));
         }
+        self.spawn(heartbeats::run(Arc::downgrade(&self), self.leadership()));
         self.spawn(peer_reports::keep_marker_fresh(Arc::downgrade(&self)));
         self.spawn(joint_configuration::finish_abandoned(Arc::downgrade(&self), self.leadership()));
         self.spawn(health::watch_for_quorum(Arc::downgrade(&self), self.health.subscribe()));

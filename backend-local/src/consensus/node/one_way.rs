@@ -1,14 +1,14 @@
 //! Members that reach each other one way alone, as behind a firewall. Raft does not notice that, since its messages all go from the leader.
 //!
 //! A leader that its followers cannot reach would commit changes of which their nodes hear nothing: they can renew no session and
-//! confirm no read. Such followers refuse its entries for a while, and another one is elected.
+//! confirm no read. One behind a slow link commits nothing, and its heartbeats prevent an election. Such followers refuse its entries for a while, and another one is elected.
 //!
 //! A follower that the leader cannot reach would renew its node's session and show it old data for ever. It says that it does not
 //! serve, so that its node uses another master.
 
 use super::RaftNode;
 use super::membership::LeadershipChanges;
-use crate::consensus::raft_types::{MemberStatus, Vote};
+use crate::consensus::raft_types::{MemberInfo, MemberStatus, Vote};
 use coord_api::Health;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
@@ -21,11 +21,12 @@ pub(super) const NOT_REACHED: &str = "the leader of the store does not reach thi
 /// A leader is refused when it has been out of reach for so long, and has sent entries or heartbeats all the same.
 const UNREACHED_MIN: Duration = Duration::from_secs(4);
 const CALL_PAUSE: Duration = Duration::from_millis(500);
-/// A leader that works sends several heartbeats in this time.
-const HEARD_WITHIN: Duration = Duration::from_secs(1);
+/// A leader sends a heartbeat in this time, also while it gets no answers.
+const HEARD_WITHIN: Duration = Duration::from_millis(1500);
+const LOOK_PAUSE: Duration = Duration::from_secs(1);
 /// Followers begin at different moments. Their refusals have to overlap for longer than an election takes.
 const REFUSAL_TIME: Duration = Duration::from_secs(15);
-/// A follower counts as not reached when it has heard nothing in so many looks, one each [`HEARD_WITHIN`].
+/// A follower counts as not reached when it has heard nothing in so many looks, one each [`LOOK_PAUSE`].
 const SILENT_LOOKS_MIN: u32 = 5;
 
 /// What a follower knows of who sends it entries.
@@ -84,7 +85,7 @@ pub async fn watch_leader(node: Weak<RaftNode>, mut health: watch::Receiver<Heal
         if since.elapsed() >= UNREACHED_MIN && node.has_quorum_without(leader).await {
             let address = node.member(leader).map(|member| member.address).unwrap_or_default();
             tracing::warn!(
-                "the leader of the store reaches this node, and takes no connection at {address}: is there a firewall? It is \
+                "the leader of the store reaches this node, and does not answer in time at {address}: is there a firewall, or a slow link? It is \
                  refused, so that another one is elected"
             );
             *node.leader_contact.refused.lock() = Some((leader, Instant::now() + REFUSAL_TIME));
@@ -120,7 +121,7 @@ pub async fn watch_silence(node: Weak<RaftNode>, mut changes: LeadershipChanges)
             }
         }
         drop(node);
-        tokio::time::sleep(HEARD_WITHIN).await;
+        tokio::time::sleep(LOOK_PAUSE).await;
     }
 }
 
@@ -148,21 +149,26 @@ impl RaftNode {
         join_all(others.map(leads)).await.contains(&true)
     }
 
-    /// The member that sends entries to this one, if it does not answer a call.
+    /// The member that sends entries to this one, if it does not answer a call in time.
     async fn unreached_leader(&self) -> Option<u64> {
         let leader = self.leader_contact.sending()?;
-        let report = self.ask_for_report(leader, &self.member(leader)?).await;
-        (report.is_none() && self.leader_contact.sending() == Some(leader)).then_some(leader)
+        let is_answered = self.answers_in_time(leader, &self.member(leader)?).await;
+        (!is_answered && self.leader_contact.sending() == Some(leader)).then_some(leader)
     }
 
-    /// Otherwise the leader is needed, for example to commit its own new address.
+    async fn answers_in_time(&self, id: u64, member: &MemberInfo) -> bool {
+        let asked = Instant::now();
+        self.ask_for_report(id, member).await.is_some()
+            && asked.elapsed() < self.timing.answer_timeout()
+    }
+
+    /// Otherwise the slow link is this member's own, or the leader is needed, for example to commit its own new address.
     async fn has_quorum_without(&self, leader: u64) -> bool {
         let voters: Vec<_> = self.members().into_iter().filter(|member| member.votes).collect();
         let mut reached = 0;
         for voter in voters.iter().filter(|member| member.node != leader) {
             let is_own = voter.node == self.identity.node;
-            reached +=
-                usize::from(is_own || self.ask_for_report(voter.node, &voter.info).await.is_some());
+            reached += usize::from(is_own || self.answers_in_time(voter.node, &voter.info).await);
         }
         voters.iter().any(|member| member.node == self.identity.node) && reached > voters.len() / 2
     }

@@ -13,7 +13,7 @@ use crate::consensus::node::RaftNode;
 use crate::consensus::peer_protocol::{ErrorForm, PeerCallError};
 use crate::consensus::raft_types::ClusterStatus;
 use crate::transport::connection::StoreConnection;
-use crate::transport::dial::{DialConfig, DialError};
+use crate::transport::dial::{DialConfig, DialError, HANDSHAKE_TIMEOUT};
 use crate::transport::protocol::{Purpose, StoreRequest, StoreResponse};
 use coord_api::{Error, ErrorKind, Health, Result, Worker};
 use futures_util::StreamExt;
@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 /// The detail of the error when no master was reached in time.
 pub const NO_MASTER: &str = "no master answers";
 
-/// How long one attempt to connect may take.
+/// How long one attempt to connect may take. While rounds fail for that, every other one has longer, for distant masters.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause before the next master is tried while the attempts before are not decided.
 const STAGGER: Duration = Duration::from_millis(150);
@@ -205,14 +205,17 @@ impl MasterClient {
 impl ClientCore {
     /// Connects to a master, and to another one whenever the connection ends.
     async fn stay_connected(&self) {
-        let mut pause = ROUND_PAUSES.0;
+        let (mut pause, mut limit) = (ROUND_PAUSES.0, DIAL_TIMEOUT);
         loop {
-            match self.try_masters().await {
+            let begun = Instant::now();
+            match self.try_masters(limit).await {
                 Ok(connection) => {
-                    pause = ROUND_PAUSES.0;
+                    (pause, limit) = (ROUND_PAUSES.0, DIAL_TIMEOUT);
                     self.use_connection(connection).await;
                 }
                 Err(state) => {
+                    let was_too_short = limit == DIAL_TIMEOUT && begun.elapsed() >= limit;
+                    limit = if was_too_short { HANDSHAKE_TIMEOUT } else { DIAL_TIMEOUT };
                     self.mark_unreachable();
                     self.set_connection(state);
                     tokio::time::sleep(pause).await;
@@ -253,7 +256,7 @@ impl ClientCore {
             tokio::select! {
                 () = connection.over() => break,
                 changed = status.changed() => if changed.is_err() { break },
-                () = without_quorum => if let Ok(other) = self.try_masters().await
+                () = without_quorum => if let Ok(other) = self.try_masters(DIAL_TIMEOUT).await
                     && other.status().borrow().problem.is_none()
                 {
                     connection = other;
@@ -297,11 +300,14 @@ impl ClientCore {
     }
 
     /// Connects to the first master that serves, or to one without a quorum if there is no other. `Err`: none.
-    async fn try_masters(&self) -> std::result::Result<Arc<StoreConnection>, ConnectionState> {
+    async fn try_masters(
+        &self,
+        limit: Duration,
+    ) -> std::result::Result<Arc<StoreConnection>, ConnectionState> {
         let masters = self.masters.lock().clone();
         let stagger = if self.learns { STAGGER } else { STAGGER_FIXED };
         let dial = async |address: &String| {
-            let dialing = StoreConnection::dial(&self.dial, address, Purpose::Client, DIAL_TIMEOUT);
+            let dialing = StoreConnection::dial(&self.dial, address, Purpose::Client, limit);
             (dialing.await, address.clone())
         };
         let (mut next, mut dialing) = (masters.iter(), FuturesUnordered::new());
