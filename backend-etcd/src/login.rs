@@ -4,9 +4,13 @@
 //! The files are read for each connection, so one that was renewed counts without a restart.
 
 use crate::attempt::AttemptError;
-use coord_api::{Result, ServiceUrl};
+use coord_api::{Result, ServiceUrl, addresses_if_slow, connect_to_any};
 use etcd_client::{Certificate, ConnectOptions, Identity, TlsOptions};
+use std::net::SocketAddr;
 use std::time::Duration;
+
+/// For finding out which of a name's addresses answers.
+const CHOICE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 pub(crate) struct EtcdLogin {
@@ -23,23 +27,39 @@ impl EtcdLogin {
         let scheme = if url.tls()?.is_some() { "https" } else { "http" };
         let endpoints = url.hosts.iter().map(|host| format!("{scheme}://{host}")).collect();
         let login = EtcdLogin { url: url.clone(), connect_timeout, endpoints };
-        login.read()?;
+        login.read(None)?;
         Ok(login)
     }
 
-    /// What the files say now.
-    pub fn options(&self) -> std::result::Result<ConnectOptions, AttemptError> {
-        self.read().map_err(|error| {
+    /// The endpoint of the server number `at`, with what the files say now.
+    pub async fn target(
+        &self,
+        at: usize,
+    ) -> std::result::Result<(String, ConnectOptions), AttemptError> {
+        let (server, endpoint) = (&self.url.hosts[at], &self.endpoints[at]);
+        let (endpoint, name) = match address_if_slow(server).await {
+            Some(address) => {
+                let scheme = endpoint.strip_suffix(server.as_str()).unwrap_or_default();
+                (format!("{scheme}{address}"), server.rsplit_once(':').map(|(name, _)| name))
+            }
+            None => (endpoint.clone(), None),
+        };
+        let options = self.read(name).map_err(|error| {
             AttemptError::new(error.kind, error.detail.as_deref().unwrap_or_default()).harmless()
-        })
+        })?;
+        Ok((endpoint, options))
     }
 
-    fn read(&self) -> Result<ConnectOptions> {
+    /// `name`: what the server's certificate has to name, if that is not the endpoint's host.
+    fn read(&self, name: Option<&str>) -> Result<ConnectOptions> {
         let mut options = ConnectOptions::new().with_connect_timeout(self.connect_timeout);
         if let Some(files) = self.url.tls()? {
             let mut tls = TlsOptions::new().ca_certificate(Certificate::from_pem(&files.ca));
             if let Some((certificate, key)) = &files.identity {
                 tls = tls.identity(Identity::from_pem(certificate, key));
+            }
+            if let Some(name) = name {
+                tls = tls.domain_name(name);
             }
             options = options.with_tls(tls);
         }
@@ -50,4 +70,15 @@ impl EtcdLogin {
             None => options,
         })
     }
+}
+
+/// What the crate is given in the place of `HOST:PORT` while the name service is slow or fails.
+async fn address_if_slow(server: &str) -> Option<SocketAddr> {
+    let found = addresses_if_slow(server).await?;
+    if found.len() > 1
+        && let Ok(Ok(stream)) = tokio::time::timeout(CHOICE_TIMEOUT, connect_to_any(server)).await
+    {
+        return stream.peer_addr().ok();
+    }
+    found.first().copied()
 }

@@ -83,8 +83,8 @@ impl MemberWatch {
     pub async fn ask_servers(&mut self) {
         let (login, cluster) = (self.pool.login(), self.cluster);
         if self.servers.len() > 1 && cluster != 0 {
-            let servers = self.servers.iter_mut().zip(&login.endpoints);
-            join_all(servers.map(|(server, endpoint)| server.ask(login, endpoint, cluster))).await;
+            let servers = self.servers.iter_mut().enumerate();
+            join_all(servers.map(|(at, server)| server.ask(login, at, cluster))).await;
         }
     }
 
@@ -112,11 +112,14 @@ impl MemberWatch {
 }
 
 impl NamedServer {
-    async fn ask(&mut self, login: &EtcdLogin, endpoint: &str, cluster: u64) {
+    async fn ask(&mut self, login: &EtcdLogin, at: usize, cluster: u64) {
         let asking = async {
             let mut client = match self.client.take() {
                 Some(client) => client,
-                None => Client::connect([endpoint], Some(login.options()?)).await?,
+                None => {
+                    let (endpoint, options) = login.target(at).await?;
+                    Client::connect([endpoint], Some(options)).await?
+                }
             };
             let status = client.status().await?;
             let is_alone = own_cluster(client.clone(), login.endpoints.len()).await?.is_some();

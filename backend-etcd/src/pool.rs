@@ -332,10 +332,10 @@ impl EtcdChannel {
         access: &EtcdAccess,
         runtime: &Handle,
     ) -> std::result::Result<Arc<EtcdChannel>, AttemptError> {
-        let files = access.login.options()?;
+        let (endpoint, files) = access.login.target(at).await?;
         let open = |leader: bool| {
             let options = files.clone().with_require_leader(leader);
-            let endpoint = access.login.endpoints[at].clone();
+            let endpoint = endpoint.clone();
             // The crate spawns the connection's tasks on the runtime it finds itself in.
             let opening = runtime.spawn(async move {
                 Client::connect([endpoint], Some(options)).await.map_err(AttemptError::from)

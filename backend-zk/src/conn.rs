@@ -6,7 +6,10 @@ use crate::layout::ZkLayout;
 use crate::login::{LoginFiles, ZkLogin};
 use crate::probe::in_ensemble;
 use crate::revisions::newest;
-use coord_api::{Error, ErrorKind, RequestTime, Result, Revision, SeenRevision, tls_or};
+use coord_api::{
+    Error, ErrorKind, RequestTime, Result, Revision, SeenRevision, addresses_if_slow, tls_or,
+};
+use futures_util::future::join_all;
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 use zookeeper_client::{
@@ -62,7 +65,11 @@ impl Conn {
     /// Connects and opens a session of `ttl`; to be run on the thread that shall drive it.
     pub async fn open(access: &ZkAccess, ttl: Duration) -> Result<Conn> {
         let LoginFiles { tls, files, digest } = access.login.read()?;
-        let hosts = in_ensemble(&access.hosts, files.as_ref()).await?;
+        let mut hosts = in_ensemble(&access.hosts, files.as_ref()).await?;
+        // With TLS the crate needs the name, which it compares with the certificate.
+        if tls.is_none() {
+            hosts = join_all(hosts.into_iter().map(places_of)).await.concat();
+        }
         let asked = RequestTime::now();
         let silence = (access.detect * 4 / 5).min(ttl * 2 / 5);
         let mut connector = Client::connector()
@@ -192,6 +199,14 @@ fn patience(ttl: Duration, silence: Duration) -> usize {
     let half = ttl.as_millis() / 2;
     half.checked_div(silence.as_millis())
         .map_or(1, |times| times.clamp(1, SEVERAL as u128) as usize)
+}
+
+/// What the crate is given for `HOST:PORT`: that, or while the name service is slow or fails, all its last addresses.
+async fn places_of(host: String) -> Vec<String> {
+    match addresses_if_slow(&host).await {
+        Some(found) => found.iter().map(ToString::to_string).collect(),
+        None => vec![host],
+    }
 }
 
 /// The hosts from some place on, so that not all clients are on one server.

@@ -1,10 +1,11 @@
 //! Version and roles of the servers, by the one four-letter word that is open by default: `srvr`.
 //! Where an administrator has closed it, nothing is known of the servers, and all of them are used.
 
-use coord_api::{Member, Result, ServerProblem, TlsFiles, check_cluster_size, connect_with_tls};
+use coord_api::{
+    Member, Result, ServerProblem, TlsFiles, check_cluster_size, connect_to_any, connect_with_tls,
+};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 const NO_QUORUM: &str = "not currently serving";
@@ -55,7 +56,7 @@ async fn ask_all(
 ) -> Vec<Option<String>> {
     let asking = async |host: &str| match tls {
         Some(files) => ask(connect_with_tls(host, files).await?).await,
-        None => ask(TcpStream::connect(host).await.ok()?).await,
+        None => ask(connect_to_any(host).await.ok()?).await,
     };
     let asked: Vec<_> = hosts.iter().map(|host| timeout(patience, asking(host))).collect();
     let answers = futures_util::future::join_all(asked).await;

@@ -63,8 +63,8 @@ pub use hub::{Hub, Hubs, SpaceWatch, Ticket, Wants};
 pub use late::late;
 pub use limits::Limits;
 pub use lookup::{
-    LastAddresses, changed_addresses, last_addresses, last_socket_addresses, recall_addresses,
-    resolve,
+    LastAddresses, addresses_if_slow, changed_addresses, last_addresses, last_socket_addresses,
+    recall_addresses, resolve,
 };
 pub use names::{Key, Prefix, SessionId, Space, SpaceKind, escape, unescape};
 pub use recipes::{

@@ -6,7 +6,7 @@
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::net::lookup_host;
@@ -31,14 +31,28 @@ struct KnownName {
     is_reported: bool,
 }
 
-/// Asks the name service, however long it takes, and remembers the answer for [`last_addresses`].
+#[derive(Debug, PartialEq, Eq)]
+enum NameAnswer {
+    Fresh(Vec<IpAddr>),
+    Remembered(Vec<IpAddr>),
+}
+
+/// Asks the name service, however long it takes, and remembers the answer for [`last_addresses`]; also one that comes after the caller has
+/// given up, so that its next attempt gets further.
 ///
 /// # Errors
 /// The name cannot be resolved.
 pub async fn resolve(host: &str) -> io::Result<Vec<IpAddr>> {
-    let addresses: Vec<IpAddr> = lookup_host((host, 0)).await?.map(|found| found.ip()).collect();
-    remember(host, &addresses);
-    Ok(addresses)
+    if let Ok(address) = host.parse() {
+        return Ok(vec![address]);
+    }
+    let host = host.to_owned();
+    let lookup = tokio::task::spawn_blocking(move || {
+        let addresses = Vec::from_iter((&*host, 0).to_socket_addrs()?.map(|found| found.ip()));
+        remember(&host, &addresses);
+        Ok(addresses)
+    });
+    lookup.await?
 }
 
 /// As [`resolve`]; but if that fails or is slow, what it has returned last for this name.
@@ -46,8 +60,34 @@ pub async fn resolve(host: &str) -> io::Result<Vec<IpAddr>> {
 /// # Errors
 /// The name cannot be resolved, and never could.
 pub async fn last_addresses(host: &str) -> io::Result<Vec<IpAddr>> {
+    let (NameAnswer::Fresh(found) | NameAnswer::Remembered(found)) = ask(host).await?;
+    Ok(found)
+}
+
+async fn ask(host: &str) -> io::Result<NameAnswer> {
     let name = host.to_owned();
     answer_or_last(host, async move { resolve(&name).await }).await
+}
+
+/// The remembered addresses of `HOST:PORT`, if the name service is slow or fails just now. It waits for less than half a second.
+///
+/// They are for a library that would look the name up within its time for connecting, and never get through.
+pub async fn addresses_if_slow(server: &str) -> Option<Vec<SocketAddr>> {
+    let (host, port) = host_and_port(server)?;
+    match tokio::time::timeout(ANSWER_TIMEOUT * 2, ask(host)).await.ok()?.ok()? {
+        NameAnswer::Fresh(_) => None,
+        NameAnswer::Remembered(found) => Some(with_port(found, port)),
+    }
+}
+
+/// `None` for an address of IPv6, or a text of another form.
+fn host_and_port(server: &str) -> Option<(&str, u16)> {
+    let (host, port) = server.rsplit_once(':').filter(|(host, _)| !host.contains([':', '%']))?;
+    Some((host, port.parse().ok()?))
+}
+
+fn with_port(addresses: Vec<IpAddr>, port: u16) -> Vec<SocketAddr> {
+    addresses.into_iter().map(|address| SocketAddr::new(address, port)).collect()
 }
 
 /// The same for `HOST:PORT`.
@@ -55,14 +95,9 @@ pub async fn last_addresses(host: &str) -> io::Result<Vec<IpAddr>> {
 /// # Errors
 /// As [`last_addresses`], or the text has another form.
 pub async fn last_socket_addresses(server: &str) -> io::Result<Vec<SocketAddr>> {
-    let name_and_port =
-        server.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
-    match name_and_port {
-        Some((host, port)) if !host.contains([':', '%']) => {
-            let found = last_addresses(host).await?;
-            Ok(found.into_iter().map(|address| SocketAddr::new(address, port)).collect())
-        }
-        _ => Ok(lookup_host(server).await?.collect()),
+    match host_and_port(server) {
+        Some((host, port)) => Ok(with_port(last_addresses(host).await?, port)),
+        None => Ok(lookup_host(server).await?.collect()),
     }
 }
 
@@ -94,23 +129,23 @@ fn remember(host: &str, addresses: &[IpAddr]) {
 async fn answer_or_last(
     host: &str,
     lookup: impl Future<Output = io::Result<Vec<IpAddr>>> + Send + 'static,
-) -> io::Result<Vec<IpAddr>> {
+) -> io::Result<NameAnswer> {
     let known = KNOWN.lock().get_mut(host).map(|name| {
         let asked = name.asked.upgrade().unwrap_or_else(|| Arc::new(Instant::now()));
         name.asked = Arc::downgrade(&asked);
         (name.addresses.clone(), asked)
     });
-    let Some((last, asked)) = known else { return lookup.await };
+    let Some((last, asked)) = known else { return lookup.await.map(NameAnswer::Fresh) };
     // Each lookup that hangs holds a thread, so none begins beside one that is late already.
     if asked.elapsed() >= ANSWER_TIMEOUT {
-        return Ok(last);
+        return Ok(NameAnswer::Remembered(last));
     }
     let answer = tokio::spawn(async move {
         let _under_way = asked;
         lookup.await
     });
     match tokio::time::timeout(ANSWER_TIMEOUT, answer).await {
-        Ok(Ok(Ok(found))) => Ok(found),
+        Ok(Ok(Ok(found))) => Ok(NameAnswer::Fresh(found)),
         _ => {
             let is_reported = KNOWN
                 .lock()
@@ -123,7 +158,7 @@ async fn answer_or_last(
                     "the name service is slow or fails: the name's last addresses are used"
                 );
             }
-            Ok(last)
+            Ok(NameAnswer::Remembered(last))
         }
     }
 }
@@ -139,7 +174,9 @@ mod tests {
         let fails = || ready(Err(io::ErrorKind::NotFound.into()));
         assert!(answer_or_last("node.example", fails()).await.is_err());
         remember("node.example", &old);
-        assert_eq!(answer_or_last("node.example", ready(Ok(new.clone()))).await.unwrap(), new);
+        let fresh = answer_or_last("node.example", ready(Ok(new.clone()))).await.unwrap();
+        assert_eq!(fresh, NameAnswer::Fresh(new.clone()));
+        let old = NameAnswer::Remembered(old);
         assert_eq!(answer_or_last("node.example", fails()).await.unwrap(), old);
         assert_eq!(answer_or_last("node.example", pending()).await.unwrap(), old);
         // That lookup still hangs.

@@ -28,6 +28,10 @@ pub(super) async fn addresses(host: &str) -> io::Result<Vec<IpAddr>> {
     literal_or(host, coord_api::resolve(host)).await
 }
 
+pub(super) async fn last_addresses(host: &str) -> io::Result<Vec<IpAddr>> {
+    literal_or(host, coord_api::last_addresses(host)).await
+}
+
 /// Asks the system's own tool: the standard library looks up names only.
 pub(super) async fn name_of(address: IpAddr, env: &[(String, String)]) -> Option<String> {
     let ask = Command::new("/usr/bin/getent").args(["hosts".to_owned(), address.to_string()]);
@@ -69,7 +73,7 @@ impl Contact {
 /// first one in this daemon's own family counts: daemons of a pool listen in the same one. While the name service fails, the
 /// name's last addresses are tried.
 pub(super) async fn contact(host: &str, port: u16, has_inet6: bool) -> Contact {
-    let mut found = literal_or(host, coord_api::last_addresses(host)).await.unwrap_or_default();
+    let mut found = last_addresses(host).await.unwrap_or_default();
     found.sort_by_key(|address| address.is_ipv6() != has_inet6);
     found.truncate(ADDRESSES_MAX);
     let family = found.first().map(IpAddr::is_ipv6);

@@ -267,6 +267,11 @@ pub trait Host: BrickFiles + fmt::Debug + Send + Sync + 'static {
     /// The name cannot be resolved, or not in time.
     async fn addresses(&self, host: &str) -> io::Result<Vec<std::net::IpAddr>>;
 
+    /// The same; but while the name service is slow or fails, those that the name has led to last.
+    async fn last_addresses(&self, host: &str) -> io::Result<Vec<std::net::IpAddr>> {
+        self.addresses(host).await
+    }
+
     /// The name that the resolver has for an address and that leads back there. `None` also if that takes
     /// more than two seconds.
     async fn name_of(&self, address: std::net::IpAddr) -> Option<String>;

@@ -262,6 +262,10 @@ impl Host for RealHost {
         super::address::addresses(host).await
     }
 
+    async fn last_addresses(&self, host: &str) -> io::Result<Vec<std::net::IpAddr>> {
+        super::address::last_addresses(host).await
+    }
+
     fn own_addresses(&self) -> io::Result<Vec<std::net::IpAddr>> {
         super::address::reachable()
     }

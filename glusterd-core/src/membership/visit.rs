@@ -8,12 +8,31 @@ use crate::store::View;
 use futures_util::{StreamExt, stream};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// Nodes looked for at a time.
 const VISITS: usize = 32;
-/// Who is there answers in milliseconds; a start does not wait for machines that are off.
+/// Who is there takes a connection in this time; a start does not wait for machines that are off.
 const AT_ONCE: Duration = Duration::from_secs(1);
+/// A daemon that has taken a connection answers within so many times as long, if that is more than [`AT_ONCE`].
+const ROUND_TRIPS_MAX: u32 = 8;
+
+/// How long a peer is waited for once its addresses are known.
+#[derive(Clone, Copy, Debug)]
+enum VisitWait {
+    Full,
+    Short,
+}
+
+impl VisitWait {
+    /// `None`: the wait is short, and the step has outlasted `limit`.
+    async fn step<T>(self, limit: Duration, step: impl Future<Output = T>) -> Option<T> {
+        match self {
+            VisitWait::Full => Some(step.await),
+            VisitWait::Short => timeout(limit, step).await.ok(),
+        }
+    }
+}
 
 /// A peer as this node finds it.
 pub struct Visited {
@@ -27,11 +46,11 @@ pub struct Visited {
 /// All peers of `view`, in the order of their uuids.
 pub async fn visits(host: &Arc<dyn Host>, here: &CallingEnd, view: &View) -> Vec<Visited> {
     let peers: Vec<Peer> = view.others().cloned().collect();
-    let visits = stream::iter(peers).map(|peer| visit(host, here, view.me, peer));
+    let visits = stream::iter(peers).map(|peer| visit(host, here, view.me, peer, VisitWait::Full));
     visits.buffered(VISITS).collect().await
 }
 
-/// The same for some of them; without those that do not answer at once.
+/// The same for some of them; those that do not answer at once count as silent. A slow name service is waited for.
 pub async fn visits_of(
     host: &Arc<dyn Host>,
     here: &CallingEnd,
@@ -39,15 +58,21 @@ pub async fn visits_of(
     is_meant: impl Fn(&NodeId) -> bool,
 ) -> Vec<Visited> {
     let peers: Vec<Peer> = view.others().filter(|peer| is_meant(&peer.id)).cloned().collect();
-    let visits = stream::iter(peers).map(|peer| timeout(AT_ONCE, visit(host, here, view.me, peer)));
-    visits.buffered(VISITS).filter_map(async |visited| visited.ok()).collect().await
+    let visits = stream::iter(peers).map(|peer| visit(host, here, view.me, peer, VisitWait::Short));
+    visits.buffered(VISITS).collect().await
 }
 
 /// By the first of its names that leads to it, or as it is by the first one.
-async fn visit(host: &Arc<dyn Host>, here: &CallingEnd, me: NodeId, peer: Peer) -> Visited {
+async fn visit(
+    host: &Arc<dyn Host>,
+    here: &CallingEnd,
+    me: NodeId,
+    peer: Peer,
+    wait: VisitWait,
+) -> Visited {
     let mut first = None;
     for name in &peer.hostnames {
-        let (presence, remote) = look(host, here, me, (peer.id, name)).await;
+        let (presence, remote) = look(host, here, me, (peer.id, name), wait).await;
         let is_elsewhere = presence == Presence::OtherService;
         let has_moved = is_elsewhere && remote.as_ref().is_some_and(|it| it.about.ready == 1);
         let seen = PeerPresence { node: peer.id, name: name.clone(), presence };
@@ -70,19 +95,26 @@ async fn look(
     here: &CallingEnd,
     me: NodeId,
     (peer, name): (NodeId, &str),
+    wait: VisitWait,
 ) -> (Presence, Option<RemoteDaemon>) {
-    if host.addresses(name).await.unwrap_or_default().is_empty() {
+    if host.last_addresses(name).await.unwrap_or_default().is_empty() {
         return (Presence::NoAddress, None);
     }
-    let at = match host.contact(name, daemon_port()).await {
+    let begun = Instant::now();
+    let at = match wait
+        .step(AT_ONCE, host.contact(name, daemon_port()))
+        .await
+        .unwrap_or(Contact::Silent)
+    {
         Contact::Accepted(address) => address,
         Contact::Refused => return (Presence::Refused, None),
         Contact::Silent => return (Presence::Silent, None),
     };
-    let remote = match RemoteDaemon::connect_to(at, me, here).await {
-        Ok(Some(remote)) => remote,
-        Ok(None) => return (Presence::Stock, None),
-        Err(_) => return (Presence::Silent, None),
+    let limit = AT_ONCE.max(begun.elapsed() * ROUND_TRIPS_MAX);
+    let remote = match wait.step(limit, RemoteDaemon::connect_to(at, me, here)).await {
+        Some(Ok(Some(remote))) => remote,
+        Some(Ok(None)) => return (Presence::Stock, None),
+        Some(Err(_)) | None => return (Presence::Silent, None),
     };
     if remote.node() != Some(peer) {
         return (Presence::OtherNode(remote.about.node), None);

@@ -3,6 +3,7 @@
 
 use super::arrival::bricks;
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::slow_network::slow_down_names;
 
 const NODES: [usize; 3] = [1, 2, 3];
 const SETTINGS: &str = "/etc/glusterfs/glusterd.toml";
@@ -148,9 +149,14 @@ fn nodes_that_miss_a_move_change_nothing_though_they_have_a_quorum() {
     field.until("the first node goes on", SETTLE, |field| {
         field.gluster(1, "volume set a user.mark moved").exit == 0
     });
-    field.each(&[2, 3], |node| field.start(node));
+    field.each(&[2, 3], |node| {
+        field.node(node).sh("cp /run/hosts /run/all-hosts");
+        slow_down_names(field.node(node), 2);
+        field.start(node)
+    });
     for node in [2, 3] {
         holds(&field, node, &[ELSEWHERE, "The pool is changed there"]);
+        field.node(node).sh("cat /run/all-hosts > /run/hosts");
     }
     // While it is restarted they do not begin to change the pool either.
     field.node(1).end("TERM");

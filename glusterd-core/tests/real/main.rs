@@ -61,6 +61,7 @@ mod set_back;
 mod shortage;
 mod signers;
 mod similar_names;
+mod slow_network;
 mod snapshots;
 mod stock_between;
 mod thin_arbiter;

@@ -7,7 +7,7 @@ use super::network::{hold, silent_name_server};
 use super::sandbox::{Kind, Sandbox};
 use super::writer::Writer;
 
-fn leader(field: &Field) -> usize {
+pub fn leader(field: &Field) -> usize {
     let mut found = None;
     field.until("a leader", SETTLE, |field| {
         let status = field.node(2).sh("glusterd coordinator status").out;
@@ -48,7 +48,7 @@ fn all_nodes_follow_the_pool_while_nobody_reaches_its_leader() {
     }
 }
 
-fn under_server_quorum(backend: Backend) -> Field {
+pub fn under_server_quorum(backend: Backend) -> Field {
     let field = Field::pool(Plan::of(backend, 3), 3);
     field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
     field.must(1, "volume set v cluster.server-quorum-type server");

@@ -22,6 +22,8 @@ const ADDRESS_FILE: &str = "address";
 const ADDRESS_BYTES_MAX: u64 = 512;
 /// How long it may take until a master lets this node in. The node that invites waits longer for this one.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the name service may take before that: five seconds for each name server that is dead.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
 
 impl StoreMembership {
     /// Records where this node is reached, unless that is known.
@@ -119,8 +121,11 @@ pub async fn check_admitted(config: &LocalConfig, invitation: &Invitation) -> Re
         let text = "the invitation is for another node's key";
         if is_foreign { Error::none(ErrorKind::PermissionDenied).because(text) } else { error }
     })?;
-    let deadline = Instant::now() + CONNECT_TIMEOUT;
-    let connect = async |at: &String| dial.connect(at, Purpose::Client, deadline).await.map(drop);
+    let connect = async |at: &String| {
+        let _remembered =
+            tokio::time::timeout(LOOKUP_TIMEOUT, coord_api::last_socket_addresses(at)).await;
+        dial.connect(at, Purpose::Client, Instant::now() + CONNECT_TIMEOUT).await.map(drop)
+    };
     let mut dials: FuturesUnordered<_> = invitation.masters().iter().map(connect).collect();
     let mut refusal = None;
     while let Some(dialled) = dials.next().await {

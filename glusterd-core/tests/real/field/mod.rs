@@ -239,6 +239,11 @@ impl Field {
         self.wires.heal();
     }
 
+    /// Links between these pairs of nodes get this round trip, until [`Field::heal`].
+    pub fn delay(&self, pairs: &[(usize, usize)], round_trip: Duration) {
+        self.wires.delay(pairs, round_trip);
+    }
+
     /// Changes where names lead on this node alone, by a script of `sed`.
     pub fn edit_hosts(&self, node: usize, script: &str) {
         edit_hosts(self.node(node), script);

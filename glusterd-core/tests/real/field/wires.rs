@@ -142,6 +142,26 @@ impl Wires {
         std::fs::read(self.router.path("/run/packets")).unwrap()
     }
 
+    /// Packets between the machines of each pair take `round_trip` there and back, until [`Wires::heal`].
+    pub fn delay(&self, pairs: &[(usize, usize)], round_trip: Duration) {
+        let (ms, relay) = (
+            round_trip.as_millis(),
+            concat!(env!("CARGO_MANIFEST_DIR"), "/tests/real/field/delay.py"),
+        );
+        let rule =
+            |from, to| format!("ip rule add pref 10 iif w{from} to {} table 1{ms}", address(to));
+        let rules =
+            Vec::from_iter(pairs.iter().flat_map(|&(a, b)| [rule(a, b), rule(b, a)])).join("\n");
+        let done = self.router.sh(&format!(
+            "set -e; /usr/bin/python3 {relay} slow{ms} {} > /dev/null 2>&1
+             for device in all slow{ms}; do echo 0 > /proc/sys/net/ipv4/conf/$device/rp_filter; done
+             ip link set slow{ms} up; ip route add default dev slow{ms} table 1{ms}
+             {rules}",
+            round_trip.as_secs_f64() / 2.0
+        ));
+        assert_eq!(done.exit, 0, "{done:?}");
+    }
+
     pub fn heal(&self) {
         self.router.sh("while ip rule del pref 10 2> /dev/null; do :; done");
     }
