@@ -8,7 +8,7 @@
 
 use super::tcp_table::tcp_sockets;
 use rustix::io::Errno;
-use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, socket_with, sockopt};
+use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, listen, socket_with, sockopt};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -50,23 +50,43 @@ fn tcp_socket(family: AddressFamily) -> Result<OwnedFd, Errno> {
     socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC, None)
 }
 
-fn reserve(any: SocketAddr) -> Result<OwnedFd, Errno> {
+/// For the family of `any` alone, and for a port that this user's sockets share.
+fn sharing_socket(any: SocketAddr) -> Result<OwnedFd, Errno> {
     let family = if any.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
-    let reservation = tcp_socket(family)?;
+    let socket = tcp_socket(family)?;
     if any.is_ipv6() {
-        sockopt::set_ipv6_v6only(&reservation, true)?;
+        sockopt::set_ipv6_v6only(&socket, true)?;
     }
-    sockopt::set_socket_reuseport(&reservation, true)?;
+    sockopt::set_socket_reuseport(&socket, true)?;
+    Ok(socket)
+}
+
+fn reserve(any: SocketAddr) -> Result<OwnedFd, Errno> {
+    let reservation = sharing_socket(any)?;
     match bind(&reservation, &any) {
         // Connections of a daemon that has ended keep the port for a minute. The option must not stay: it lets others in.
         Err(Errno::ADDRINUSE) => {
             sockopt::set_socket_reuseaddr(&reservation, true)?;
             bind(&reservation, &any)?;
+            end_reuse(any)?;
             sockopt::set_socket_reuseaddr(&reservation, false)?;
         }
         bound => bound?,
     }
     Ok(reservation)
+}
+
+/// While all sockets of a port were bound with `SO_REUSEADDR`, the kernel lets further ones in unchecked, and with `SO_REUSEPORT` they can
+/// listen. That ends once any socket has listened. Beside the daemon it has ended, and a second listener would take some of its callers.
+fn end_reuse(any: SocketAddr) -> Result<(), Errno> {
+    let own = rustix::process::geteuid().as_raw();
+    if listeners_at(any).is_ok_and(|listeners| listeners.iter().any(|(_, uid)| *uid == own)) {
+        return Ok(());
+    }
+    let socket = sharing_socket(any)?;
+    sockopt::set_socket_reuseaddr(&socket, true)?;
+    bind(&socket, &any)?;
+    listen(&socket, 0)
 }
 
 /// Listens at `address`, also if its port is reserved, and not beside another listener.
@@ -162,6 +182,22 @@ mod tests {
         let refused = TcpStream::connect(address).unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
         assert_eq!(TcpListener::bind(address).await.unwrap_err().kind(), io::ErrorKind::AddrInUse);
+    }
+
+    #[test]
+    fn a_user_who_was_bound_before_the_reservation_cannot_listen() {
+        const NOBODY: u32 = 65534;
+        let of_nobody = |any| -> Result<OwnedFd, Errno> {
+            let socket = sharing_socket(any)?;
+            std::os::unix::fs::fchown(&socket, Some(NOBODY), None).unwrap();
+            sockopt::set_socket_reuseaddr(&socket, true)?;
+            bind(&socket, &any).map(|()| socket)
+        };
+        let first = of_nobody(any_addresses(0)[0]).unwrap();
+        let any = SocketAddr::try_from(rustix::net::getsockname(&first).unwrap()).unwrap();
+        let _reservation = reserve(any).unwrap();
+        assert_eq!(of_nobody(any).and_then(|second| listen(second, 1)), Err(Errno::ADDRINUSE));
+        assert_eq!(listen(&first, 1), Err(Errno::ADDRINUSE));
     }
 
     /// The kernel would let a second daemon share the port, and give each of them half of the callers.
