@@ -4,7 +4,8 @@ use super::Host;
 use super::files::blocking;
 use super::proc_files::ids_named;
 use super::process::{Process, look, look_by_pid_file};
-use super::shortage::{ResourceShortage, outlast_shortage_of, unless_short};
+use super::shortage::{ResourceShortage, outlast_shortage, outlast_shortage_of, unless_short};
+use futures_util::future::join_all;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -33,8 +34,13 @@ impl Process {
 /// Writes these files again. To be called before anybody looks for bricks. Shared processes do not tell which bricks they have, so they are left
 /// to the supervisor, as those of another run directory are.
 pub async fn restore_pid_files(host: &dyn Host) {
-    let run = host.dirs().run.clone();
-    for (pid_file, pid) in search(move || lost(&run)).await {
+    let run = &host.dirs().run;
+    let look = |process: Process| {
+        let run = run.clone();
+        search(move || lost_file(&run, &process).map(|file| Some((file?, process.pid))))
+    };
+    let processes = find_processes("glusterfsd", folder_of(run)).await;
+    for (pid_file, pid) in join_all(processes.into_iter().map(look)).await.into_iter().flatten() {
         restore_pid_file(host, &pid_file, pid).await;
     }
 }
@@ -55,23 +61,27 @@ pub async fn restore_pid_file(host: &dyn Host, pid_file: &str, pid: i32) {
     }
 }
 
-/// [`Host::processes_named`] for a daemon with this working directory.
-pub(super) async fn find_processes(program: &'static str, work: &str) -> Vec<Process> {
-    let work = work.to_owned();
-    search(move || processes(program, &work)).await
+/// Root's processes of `program` that see the same `folder` as this one. Each is looked at by itself, so one that hangs hides no other.
+pub(super) async fn find_processes(program: &'static str, folder: &str) -> Vec<Process> {
+    let look_at = |pid| {
+        let folder = folder.to_owned();
+        search(move || Ok(look(pid)?.filter(|_| sees_same_folder(pid, &folder))))
+    };
+    let ids = outlast_shortage(move || ids_named("/proc", program)).await;
+    join_all(ids.into_iter().map(look_at)).await.into_iter().flatten().collect()
 }
 
 async fn search<T: Send + 'static>(
-    find: impl FnOnce() -> Result<Vec<T>, ResourceShortage> + Clone + Send + 'static,
-) -> Vec<T> {
+    find: impl FnOnce() -> Result<Option<T>, ResourceShortage> + Clone + Send + 'static,
+) -> Option<T> {
     let once = move || {
         let found = timeout(SEARCH_TIMEOUT, blocking(find.clone()));
         async move {
             found.await.unwrap_or_else(|_| {
                 tracing::warn!(
-                    "a process does not show its arguments, so those without pid files are not looked for"
+                    "a process does not show its arguments, so it is not found without its pid file"
                 );
-                Ok(Vec::new())
+                Ok(None)
             })
         }
     };
@@ -82,31 +92,18 @@ fn folder_of(file: &str) -> &str {
     file.rsplit_once('/').map_or(file, |(folder, _)| folder)
 }
 
-/// Root's processes of `program` that see the same `folder` as this one.
-fn processes(program: &str, folder: &str) -> Result<Vec<Process>, ResourceShortage> {
-    let mut found = Vec::new();
-    for pid in ids_named("/proc", program)? {
-        found.extend(look(pid)?.filter(|_| sees_same_folder(pid, folder)));
-    }
-    Ok(found)
-}
-
-/// The paths of the files, with the numbers that belong in them.
-fn lost(run: &str) -> Result<Vec<(String, i32)>, ResourceShortage> {
-    let mut lost = Vec::new();
-    for process in processes("glusterfsd", folder_of(run))? {
-        if let Some(file) = process.option("-p").filter(|it| Path::new(it).starts_with(run))
-            && process.has("--brick-port")
-            && !process.has("--brick-mux")
-            && file.ends_with(".pid")
-            && !file.contains("/../")
-            && fs::symlink_metadata(file).is_err()
-            && !is_named_in(folder_of(file), process.pid)?
-        {
-            lost.push((file.to_owned(), process.pid));
-        }
-    }
-    Ok(lost)
+/// The path of the pid file that the process lacks.
+fn lost_file(run: &str, process: &Process) -> Result<Option<String>, ResourceShortage> {
+    let Some(file) = process.option("-p").filter(|it| Path::new(it).starts_with(run)) else {
+        return Ok(None);
+    };
+    let is_lost = process.has("--brick-port")
+        && !process.has("--brick-mux")
+        && file.ends_with(".pid")
+        && !file.contains("/../")
+        && fs::symlink_metadata(file).is_err()
+        && !is_named_in(folder_of(file), process.pid)?;
+    Ok(is_lost.then(|| file.to_owned()))
 }
 
 /// A pid file has another name once its node has one.

@@ -2,6 +2,7 @@
 
 use super::brick::adopted;
 use super::ports::PortEvent;
+use super::process_memory;
 use super::record::{BrickKey, BrickRetry, Running, State};
 use super::supervisor::Supervisor;
 use crate::host::OperatorEvent;
@@ -127,6 +128,7 @@ impl Supervisor {
             }
         }
         for pid_file in gone {
+            process_memory::forget_brick(&*self.host, name).await;
             self.unlink(&pid_file).await;
             self.processes_changed();
         }

@@ -6,6 +6,7 @@
 use super::brick::{self, Move};
 use super::launch::LaunchContext;
 use super::process_client::ProcessCall;
+use super::process_memory;
 use super::record::{BrickKey, BrickRecord, Running, State, bricks_of};
 use super::service::has_bitrot;
 use super::supervisor::Supervisor;
@@ -166,7 +167,7 @@ impl Supervisor {
             Some(process) => process,
             None => match self.process_of_former_name(volume, brick, &pid_file).await {
                 Some(process) => process,
-                None => self.process_without_pid_file(brick, &pid_file).await?,
+                None => self.process_without_pid_file(volume, brick, &pid_file).await?,
             },
         };
         let running = brick::adopted(&process)?;
@@ -269,6 +270,7 @@ impl Supervisor {
         process: &Running,
         graceful: bool,
     ) -> Result<(), String> {
+        process_memory::forget_brick(&*self.host, path).await;
         let (procedure, nothing) = (BrickProc::TERMINATE, Dict::new());
         let mut call = ProcessCall::new(procedure, path, nothing, TERMINATE_BOUND);
         if graceful {

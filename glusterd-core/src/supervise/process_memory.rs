@@ -4,13 +4,17 @@
 //! - How it listens. Its first brick decides for all whether connections are encrypted, and with which files.
 //!
 //! An empty file `PID.VALUE` in a folder for each of these says it, in memory as the processes are.
+//! A process does not tell which bricks it has either, so a file for each of these names it beside the pid file.
 //! Facts: xlators/protocol/server/src/server.c:1535-1557, server-handshake.c:412-425 (v10.3).
 
 use super::start_notes::encryption_of;
-use crate::host::Host;
+use crate::host::{Host, Process};
 use crate::model::{Volume, strip_dash_path};
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
+use xxhash_rust::xxh64::xxh64;
+
+const NOTE_BYTES_MAX: u64 = 512;
 
 fn top(host: &dyn Host) -> String {
     format!("{}/multiplexed", host.dirs().run)
@@ -24,6 +28,11 @@ fn needs(host: &dyn Host, volume: &Volume, path: &str) -> [(String, String); 2] 
     ]
 }
 
+/// The file that says `PID VOLUME-ID VOLUME` of the brick at `path`.
+fn brick_note(host: &dyn Host, path: &str) -> String {
+    format!("{}/brick-{:016x}", top(host), xxh64(path.as_bytes(), 0))
+}
+
 /// Notes that the process `pid` carries the volume's brick at `path`.
 pub(super) async fn note(host: &dyn Host, volume: &Volume, path: &str, pid: i32) -> io::Result<()> {
     host.make_folder_of_root(&top(host)).await?;
@@ -31,7 +40,23 @@ pub(super) async fn note(host: &dyn Host, volume: &Volume, path: &str, pid: i32)
         host.make_dirs(&folder).await?;
         host.write(&format!("{folder}/{pid}.{value}"), b"").await?;
     }
-    Ok(())
+    let text = format!("{pid} {} {}", volume.id, volume.name);
+    host.write(&brick_note(host, path), text.as_bytes()).await
+}
+
+/// To be called before the brick at `path` is asked to leave its process, and when it has left by itself.
+pub(super) async fn forget_brick(host: &dyn Host, path: &str) {
+    if let Err(error) = host.unlink(&brick_note(host, path)).await {
+        tracing::warn!(path, %error, "a brick that leaves its process is still noted there");
+    }
+}
+
+/// The process that has got the volume's brick at `path`, if it runs and the brick has not left it under this daemon.
+pub(super) async fn noted_process(host: &dyn Host, volume: &Volume, path: &str) -> Option<Process> {
+    let note = brick_note(host, path);
+    let text = host.text_of(&note, NOTE_BYTES_MAX).await;
+    text.strip_suffix(&format!(" {} {}", volume.id, volume.name))?;
+    host.process_of(&note).await
 }
 
 /// The processes that keep other values than the volume's brick at `path` needs. They may have ended.

@@ -1,12 +1,16 @@
 //! Processes of this node's bricks that no pid file names, as after `rm -r /run/gluster` or with another `run-directory`.
 //!
-//! Each brick would get a second process, and the two share no locks. A shared process that some pid file names is not looked at: it
-//! keeps a brick open for a while after that has left it.
+//! Each brick would get a second process, and the two share no locks. A shared process that some pid file names counts only for bricks
+//! that are noted there: it keeps a brick open for a while after that has left it.
 
 use super::brick::is_adoptable;
+use super::process_memory::noted_process;
+use super::record::BrickKey;
 use super::supervisor::Supervisor;
 use crate::host::{Process, restore_pid_file};
-use crate::model::Brick;
+use crate::model::{Brick, Volume};
+
+const PID_FILE_BYTES_MAX: u64 = 64;
 
 impl Supervisor {
     /// Has to be called before the first brick is started.
@@ -21,22 +25,31 @@ impl Supervisor {
             for file in
                 Vec::from_iter(of_volumes).into_iter().chain(self.pid_files_of_snapshots().await)
             {
-                let Some(named) = self.host.process_of(&file).await else { continue };
-                found.retain(|it| it.pid != named.pid);
+                // The process itself is not looked at: it may hang, and all bricks wait for this.
+                let named = self.host.text_of(&file, PID_FILE_BYTES_MAX).await;
+                found.retain(|it| named.trim().parse() != Ok(it.pid));
             }
             found
         };
         self.first_unnamed.get_or_init(find).await
     }
 
-    /// The one of them that serves this brick. The brick gets its pid file.
+    /// The one of them that serves this brick, or the shared process that has got it before this daemon's start. The brick gets its pid file.
     pub(super) async fn process_without_pid_file(
         &self,
+        volume: &Volume,
         brick: &Brick,
         pid_file: &str,
     ) -> Option<Process> {
         let told = format!("*-posix.glusterd-uuid={}", brick.node);
-        for process in self.unnamed_processes().await.iter().filter(|it| it.has(&told)) {
+        let is_known = self.bricks.lock().contains_key(&BrickKey::new(&volume.name, &brick.path));
+        let noted = match is_known {
+            true => None,
+            false => noted_process(&*self.host, volume, &brick.path).await,
+        };
+        for process in
+            self.unnamed_processes().await.iter().chain(&noted).filter(|it| it.has(&told))
+        {
             if self.has_open(process, brick).await
                 && is_adoptable(process, pid_file, &brick.path, true)
                 && self.named_again.lock().insert(brick.path.clone())

@@ -311,15 +311,18 @@ fn check_bricks_are_found(is_multiplexed: &str, changes: &[&str]) {
     let (node, writer) = (field.node(1), Writer::begin(&field.client));
     let bricks = || node.sh("pgrep -x glusterfsd").out;
     let first = bricks();
+    let found =
+        || node.read("/var/log/glusterfs/glusterd.log").matches("already-running brick").count();
     for change in changes {
         field.kill(1);
         must(node, change);
+        let found_before = found();
         field.start(1);
         for name in ["v", "w"] {
             let start = format!("volume start {name} force");
             field.until(&start, SETTLE, |field| field.gluster(1, &start).exit == 0);
         }
-        assert_eq!(bricks(), first, "{change}");
+        assert_eq!((bricks(), found()), (first.clone(), found_before + 2), "{change}");
     }
     field.must(1, "volume stop w");
     field.must(1, "volume start w");
@@ -346,7 +349,11 @@ fn bricks_get_no_second_process_with_another_run_directory() {
 
 #[test]
 fn multiplexed_bricks_without_pid_files_get_no_second_process() {
-    check_bricks_are_found("on", &["rm -r /run/gluster/vols", &with_run_directory("/run/other")]);
+    let of_one = ["v", "w"].map(|name| format!("rm -r /run/gluster/vols/{name}"));
+    check_bricks_are_found(
+        "on",
+        &[&of_one[0], &of_one[1], "rm -r /run/gluster/vols", &with_run_directory("/run/other")],
+    );
 }
 
 /// Stock's daemon would list the volume again.
