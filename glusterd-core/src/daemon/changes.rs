@@ -11,7 +11,8 @@ use crate::mirror::{
     Changed, ChangedBesideInfo, Changes, OutOfBackup, options_state, text, volume_state,
 };
 use crate::model::{
-    FileState, Global, NodeId, OP_VERSION_MAX, Status, Volume, VolumeId, VolumeName,
+    FileState, Global, NodeId, OP_VERSION_MAX, ReplicationSession, Status, Volume, VolumeId,
+    VolumeName,
 };
 use crate::store::{Edit, VersionedView, View, records};
 use coord_api::{Coordinator, CoordinatorExt, Key, ReadOpts, Result};
@@ -110,6 +111,7 @@ impl Comparison<'_> {
                 Verdict::Undecided
             }
             Verdict::Take if files.zip(there).is_some_and(is_doubtful) => Verdict::Undecided,
+            Verdict::Take if !self.lost_settings(name).is_empty() => Verdict::Undecided,
             Verdict::Keep | Verdict::Older
                 if !is_same && files.zip(there).is_some_and(went_apart) =>
             {
@@ -134,6 +136,23 @@ impl Comparison<'_> {
         both.filter(|(files, there)| files.id == there.id).is_some_and(|(files, there)| {
             has_other_session(files, there, view.me, &changed.unwrap_or_default())
         })
+    }
+
+    /// A line for each replication session that only the files have, and whose settings they have lost.
+    fn lost_settings(&self, name: &VolumeName) -> String {
+        let Some((beside, files)) = self.beside.get(name).zip(self.files.volumes.get(name)) else {
+            return String::new();
+        };
+        let there = self.versioned.view.volumes.get(name).map(|there| &**there);
+        let line = |session: &ReplicationSession| {
+            format!(
+                "\n  geo-replication/{}/gsyncd.conf cannot be used: by the files the session gets the default settings, with which it \
+                 deletes files at the other site. Put that file right by a backup or another node's, or choose the defaults by a line \
+                 [vars] in it, and restart glusterd",
+                session.secondary.folder(name)
+            )
+        };
+        beside.without_settings(files, there).into_iter().map(line).collect()
     }
 
     /// Whether stock's daemon on this node had rejected a peer, or was rejected by one.
@@ -280,6 +299,7 @@ impl Comparison<'_> {
         let rejected = if self.was_apart() { REJECTED } else { "" };
         difference(&format!("volume {name}"), &info(files), &info(there))
             + rejected
+            + &self.lost_settings(name)
             + &risks.unwrap_or_default()
     }
 

@@ -15,6 +15,8 @@ pub struct ChangedBesideInfo {
     pub sessions: BTreeSet<u32>,
     /// Numbers of those that are.
     pub unchanged: BTreeSet<u32>,
+    /// Numbers of those whose `gsyncd.conf` is emptied or cannot be read, and which this daemon has never written.
+    pub lost: BTreeSet<u32>,
     /// The volume has sessions, and its files show that stock's daemon has run.
     pub is_by_stock: bool,
 }
@@ -54,6 +56,22 @@ impl ChangedBesideInfo {
             known.any(|it| it.is_same_session(own) && it.state != ReplicationState::Started)
         };
         files.sessions.iter().any(|own| self.is_started_without_stock(own) && is_idle(own))
+    }
+
+    /// The sessions of the `files` whose settings are lost and not known `there`. With the default settings a session could delete files at
+    /// the other site.
+    pub fn without_settings<'v>(
+        &self,
+        files: &'v Volume,
+        there: Option<&Volume>,
+    ) -> Vec<&'v ReplicationSession> {
+        let is_known =
+            |own| there.is_some_and(|it| it.sessions.iter().any(|it| it.is_same_session(own)));
+        files
+            .sessions
+            .iter()
+            .filter(|own| self.lost.contains(&own.number) && !is_known(own))
+            .collect()
     }
 
     /// The sessions of a volume that is taken over from the files: of those that nobody has changed there the service knows more.

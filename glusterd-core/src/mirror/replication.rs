@@ -161,6 +161,7 @@ impl Mirror {
                 false => Some(conf),
             });
             let found = conf.as_ref().and_then(|conf| as_files_say(session, &status, conf));
+            let is_lost = has_bricks && conf.is_none();
             let conf = conf.unwrap_or_default();
             let files = ["monitor.status", "gsyncd.conf"].map(|name| folder.join(name));
             let is_backup = !is_by_stock && are_restored(&files, Path::new(&note));
@@ -184,6 +185,7 @@ impl Mirror {
             };
             session.starts = u64::from(session.state != ReplicationState::Created);
             if note.is_none() {
+                changed.lost.extend(is_lost.then_some(session.number));
                 continue;
             }
             match found.is_some() && !is_noted && is_whole {

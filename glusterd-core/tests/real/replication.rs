@@ -209,32 +209,43 @@ fn a_session_of_stock_goes_on_whichever_node_is_exchanged_first() {
 #[test]
 fn a_session_of_stock_whose_settings_are_lost_is_not_taken_over_without_them() {
     let node = Sandbox::started(Kind::Stock);
-    node.must("volume create gv node1:/srv/b/gv force");
-    node.end("TERM");
-    // As stock's daemon leaves a session that was stopped.
-    let folder = "/var/lib/glusterd/geo-replication/gv_node2_sv";
-    let session = "secondary1=$UUID:ssh://node2::sv:7f5a1c0e-3b1d-4c52-9a57-0d2f6f4f8e11";
-    must(
-        &node,
-        &format!(
-            "set -e; UUID=$(sed -n s/^UUID=//p /var/lib/glusterd/glusterd.info); echo {session} >> /var/lib/glusterd/vols/gv/info
-             mkdir -p {folder}; printf Stopped > {folder}/monitor.status; : > {folder}/gsyncd.conf"
-        ),
-    );
     let start = format!("{}/glusterd --pid-file=/run/glusterd.pid", our_folder());
-    must(&node, &start);
-    node.until("it is held", SETTLE, |it| {
-        let said = it.gluster("volume set gv user.a b");
-        assert_ne!(said.exit, 0);
-        said.err.contains("gsyncd.conf cannot be used")
-    });
-    node.end("TERM");
-    must(
-        &node,
-        &format!("printf '[vars]\\nignore-deletes = true\\n' > {folder}/gsyncd.conf && {start}"),
-    );
-    node.until("it goes on", SETTLE, |it| it.gluster("volume set gv user.a b").exit == 0);
-    assert!(node.read(&format!("{folder}/gsyncd.conf")).contains("ignore-deletes = true"));
+    let keep = format!("{}/glusterd coordinator keep 2>&1", our_folder());
+    node.must("volume create gv node1:/srv/b/gv force");
+    // At the first takeover, and after stock's daemon has been back.
+    for number in [1, 2] {
+        node.end("TERM");
+        // As stock's daemon leaves a session that was stopped.
+        let folder = format!("/var/lib/glusterd/geo-replication/gv_node2_sv{number}");
+        let session = format!(
+            "secondary{number}=$UUID:ssh://node2::sv{number}:7f5a1c0e-3b1d-4c52-9a57-0d2f6f4f8e1{number}"
+        );
+        must(
+            &node,
+            &format!(
+                "set -e; cd /var/lib/glusterd; UUID=$(sed -n s/^UUID=//p glusterd.info); echo {session} >> vols/gv/info
+                 sed -i s/^version=/version={number}/ vols/gv/info
+                 mkdir -p {folder}; printf Stopped > {folder}/monitor.status; : > {folder}/gsyncd.conf"
+            ),
+        );
+        must(&node, &start);
+        let set = format!("volume set gv user.a {number}");
+        node.until("it is held", SETTLE, |it| {
+            let said = it.gluster(&set);
+            assert_ne!(said.exit, 0);
+            let told = format!("{}{}", said.err, it.sh(&keep).out);
+            told.contains(&format!("sv{number}/gsyncd.conf cannot be used"))
+        });
+        node.end("TERM");
+        must(
+            &node,
+            &format!(
+                "printf '[vars]\\nignore-deletes = true\\n' > {folder}/gsyncd.conf && {start}"
+            ),
+        );
+        node.until("it goes on", SETTLE, |it| it.gluster(&set).exit == 0);
+        assert!(node.read(&format!("{folder}/gsyncd.conf")).contains("ignore-deletes = true"));
+    }
 }
 
 #[test]
