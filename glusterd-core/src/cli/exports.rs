@@ -5,7 +5,7 @@
 
 use super::common::{COMMIT, STAGING, all_done};
 use crate::model::{NodeId, Refusal, Volume};
-use crate::ops::{GaneshaStep, NodeRequest, PlanContext, StepGanesha};
+use crate::ops::{GaneshaStep, NodeRequest, PlanContext, StepGanesha, has_similar_export};
 use crate::options::{OptionChange, ganesha_is_on, is_exported};
 
 async fn at(cx: &PlanContext<'_>, node: NodeId, step: GaneshaStep) -> Result<(), Refusal> {
@@ -108,4 +108,14 @@ pub async fn withdraw(cx: &PlanContext<'_>, volume: &Volume) {
     if let Err(refusal) = everywhere(cx, step).await {
         tracing::warn!(refusal.text, "NFS-Ganesha may still export a volume that stops");
     }
+}
+
+/// What nodes do after the start of a volume whose export the hook script would take for running.
+/// Facts: extras/hook-scripts/start/post/S31ganesha-start.sh (v10.3, v11.1).
+pub fn export_after_start(cx: &PlanContext<'_>, volume: &Volume) -> Vec<(NodeId, NodeRequest)> {
+    let is_missed =
+        is_exported(&cx.view.global, volume) && has_similar_export(cx.view, volume.name.as_str());
+    let step = GaneshaStep::Follow { volume: volume.name.to_string(), file: false };
+    let nodes = cx.alive().into_iter().filter(|_| is_missed);
+    nodes.map(|node| (node, StepGanesha { step: step.clone() }.into())).collect()
 }

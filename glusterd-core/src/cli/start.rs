@@ -5,6 +5,7 @@
 use super::brick_needs::check_needs;
 use super::common::{self, CommandArgs, PRE_VALIDATION, all_done, holders};
 use super::compression::refuse_compressed_writes;
+use super::exports::export_after_start;
 use crate::model::{Brick, Refusal, Status, Volume};
 use crate::ops::{Access, CheckStart, CommandHooks, Commit, Operation, PlanContext};
 use crate::rpc::Dict;
@@ -41,6 +42,7 @@ impl StartVolume {
         let first = [others == 0 && !volume.is_started(), others == 0];
         Commit {
             hooks: Some(CommandHooks::start(&volume.name, first, &cx.node.workdir)),
+            afterwards: export_after_start(cx, volume),
             if_failed: if self.force { vec![] } else { vec![Edit::PutVolume(Box::new(back))] },
             // Forced on a volume that runs, it is there to bring missing bricks back. As in stock it succeeds when
             // one stays down, but for a brick that no start can help.

@@ -70,7 +70,10 @@ impl Engine {
         let change = CommittedChange {
             revision,
             volumes: &commit.converge,
-            concerned: Concerned::by(&commit.edits, &before.view),
+            concerned: match &commit.hooks {
+                Some(hooks) if hooks.concern_all() => Concerned::All,
+                _ => Concerned::by(&commit.edits, &before.view),
+            },
             first: &first,
             hooks: commit.hooks.as_ref(),
             are_pre_hooks_done: pre_hooks.is_everywhere,
@@ -104,12 +107,7 @@ impl Engine {
             return Err(Refusal::staged(text));
         }
         let last = self.nodes.last_step(me, &commit, until).await;
-        if let Some(hooks) = &commit.hooks {
-            self.nodes.local.post_hooks(hooks.event, &hooks.post, true);
-        }
-        for event in &commit.events {
-            self.nodes.local.host.tell_operators(event);
-        }
+        self.nodes.follow_up(&commit, until).await;
         if let Some(DownBricks { advice, .. }) = down {
             return Err(Refusal::staged(format!(
                 "{}\n{advice}",
@@ -168,6 +166,19 @@ impl Engine {
 }
 
 impl PoolNodes {
+    /// What follows a change that stays, and cannot fail its command.
+    async fn follow_up(&self, commit: &Commit, until: Instant) {
+        if let Some(hooks) = &commit.hooks {
+            self.local.post_hooks(hooks.event, &hooks.post, true);
+        }
+        for (node, why) in self.send_all(&commit.afterwards, until).await {
+            tracing::warn!(%node, why, "a step after a change has failed");
+        }
+        for event in &commit.events {
+            self.local.host.tell_operators(event);
+        }
+    }
+
     async fn last_step(&self, me: NodeId, commit: &Commit, until: Instant) -> Result<(), Refusal> {
         let Some(LastStep { request, text, flushes }) = &commit.last else { return Ok(()) };
         if let Some((_, why)) = self.send_all(&[(me, request.clone())], until).await.first() {

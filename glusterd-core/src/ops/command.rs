@@ -160,6 +160,8 @@ pub struct Commit {
     /// Volumes whose processes and files the nodes must have brought in line before the reply.
     pub converge: Vec<VolumeName>,
     pub last: Option<LastStep>,
+    /// What nodes do once all have converged, beside the `post` hook scripts. A failure is only logged, as theirs is.
+    pub afterwards: Vec<(NodeId, NodeRequest)>,
     pub hooks: Option<CommandHooks>,
     /// Committed instead when a node reports a failure: `volume start` whose brick does not come up leaves the
     /// volume as it was.

@@ -68,6 +68,12 @@ impl CommandHooks {
         CommandHooks::alike("set", arguments(volume, words))
     }
 
+    /// Whether the command waits for nodes without bricks too. One that stalls would miss its scripts, and its Samba would go on sharing a
+    /// volume that was closed. Facts: extras/hook-scripts/set/post/S30samba-set.sh (v10.3).
+    pub(super) fn concern_all(&self) -> bool {
+        self.post.iter().any(|it| it.starts_with("user.smb=") || it.starts_with("user.cifs="))
+    }
+
     pub fn add_brick(volume: &VolumeName, work: &Path) -> CommandHooks {
         CommandHooks::versioned("add-brick", volume.as_str(), work)
     }

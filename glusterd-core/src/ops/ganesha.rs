@@ -37,6 +37,13 @@ impl GaneshaStep {
     }
 }
 
+/// Whether GlusterFS's scripts can take another volume's running export for that of `volume`, as that of `data-1` for `data`.
+pub fn has_similar_export(view: &View, volume: &str) -> bool {
+    let is_similar =
+        |name: &str| name.strip_prefix(volume).is_some_and(|rest| rest.starts_with('-'));
+    view.volumes.values().any(|it| is_similar(it.name.as_str()) && is_exported(&view.global, it))
+}
+
 /// What [`GaneshaStep::Follow`] comes to. The file of an export is there already.
 pub(super) fn following(view: &View, volume: &str, file: bool) -> Option<GaneshaStep> {
     let exported = view.volume(volume).filter(|volume| is_exported(&view.global, volume));

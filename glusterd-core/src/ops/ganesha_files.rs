@@ -34,11 +34,6 @@ pub fn deletes_others(conf: &str, volume: &str) -> bool {
     conf.lines().any(|line| included(line).is_some_and(|other| other != volume) && fits(line))
 }
 
-/// Whether the script can take the running export of `other` for that of `volume`.
-pub fn is_mistaken_when_running(other: &str, volume: &str) -> bool {
-    other.strip_prefix(volume).is_some_and(|rest| rest.starts_with('-'))
-}
-
 /// `conf` without the line that includes the export of `volume`.
 pub fn without_export(conf: &str, volume: &str) -> String {
     conf.split_inclusive('\n').filter(|line| included(line) != Some(volume)).collect()

@@ -84,7 +84,7 @@ pub use conditional::Conditional;
 pub use converge::{Announce, Converger, Readers};
 pub use departures::Departures;
 pub use engine::{BeforeChanges, Engine};
-pub use ganesha::GaneshaStep;
+pub use ganesha::{GaneshaStep, has_similar_export};
 pub use kept::CATCH_UP_TIME;
 pub use machine::MachineFacts;
 pub use mailbox::Mailbox;

@@ -2,16 +2,14 @@
 //!
 //! Facts: xlators/mgmt/glusterd/src/glusterd-ganesha.c (v10.3), and the scripts themselves.
 
-use super::ganesha::{GaneshaStep, following};
+use super::ganesha::{GaneshaStep, following, has_similar_export};
 use super::ganesha_files::{
-    deletes_others, export_file, export_id, includes, is_mistaken_when_running, taken_for,
-    without_export,
+    deletes_others, export_file, export_id, includes, taken_for, without_export,
 };
 use super::node::{LocalNode, no_such_volume};
 use super::patience::CLI_LONG_TIMEOUT;
 use crate::host::{Command, Exit, library_folder};
 use crate::model::{Refusal, VolumeName};
-use crate::options::is_exported;
 use std::io::{Error, ErrorKind};
 use std::time::Duration;
 
@@ -88,9 +86,7 @@ impl LocalNode {
     /// Tells the NFS-Ganesha that runs: by the script, unless that could end another volume's export.
     async fn switch_export(&self, volume: &str, on: bool) -> Result<(), Refusal> {
         let failed = "Dynamic export addition/deletion failed. Please see log file for details";
-        let view = self.store.view();
-        let mut exported = view.volumes.values().filter(|it| is_exported(&view.global, it));
-        if on || !exported.any(|other| is_mistaken_when_running(other.name.as_str(), volume)) {
+        if on || !has_similar_export(&self.store.view(), volume) {
             return self.script("dbus-send.sh", &[SHARED, on_or_off(on), volume], failed).await;
         }
         let call = async |method: &str, id: Option<u16>| {

@@ -45,6 +45,23 @@ fn shared_storage_is_made_and_mounted() {
     }
 }
 
+/// As a gateway with Samba is.
+#[test]
+fn a_share_is_not_said_to_be_closed_before_a_node_without_bricks_has_heard_of_it() {
+    let field = Field::pool(Plan { session_ttl_s: 60, ..Plan::of(Backend::Etcd, 2) }, 2);
+    field.must(1, "volume create v node1:/srv/b/v force");
+    let script = "cd /var/lib/glusterd/hooks/1/set/post && printf '#!/bin/sh\\necho $* >> /run/seen' > S01look && chmod +x S01look";
+    must(field.node(2), &format!("{script} && pkill -STOP -x glusterd"));
+    let mut set = field.node(1).spawn("gluster volume set v user.smb disable");
+    std::thread::sleep(std::time::Duration::from_secs(4));
+    assert_eq!(set.try_wait().unwrap(), None);
+    must(field.node(2), "pkill -CONT -x glusterd");
+    assert!(set.wait().unwrap().success());
+    field
+        .node(2)
+        .until("its script runs", SETTLE, |it| it.sh("grep smb=disable /run/seen").exit == 0);
+}
+
 /// What a script sees of the volume and its brick tells when it has run. Some events have one on the second node alone.
 #[test]
 fn pre_scripts_end_on_all_nodes_before_anything_changes() {

@@ -1,6 +1,6 @@
 //! Names of which one is a part of the other, or that come out the same when they are joined.
 
-use super::field::{Backend, Field, Plan};
+use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::{must, refused};
 use super::replication::{GANESHA, two_sites};
 
@@ -34,7 +34,7 @@ END
 chmod 755 /run/scripts/dbus-send; mount --bind /run/scripts/dbus-send /usr/bin/dbus-send"#;
 
 #[test]
-fn the_end_of_an_nfs_export_leaves_those_of_similar_names() {
+fn nfs_exports_of_similar_names_begin_and_end_each_by_itself() {
     let field = Field::pool(Plan::of(Backend::Local, 1), 1);
     let node = field.node(1);
     for script in ["cp -a /usr/lib/$(uname -m)-linux-gnu/ganesha /run", GANESHA, EXPORTS] {
@@ -46,6 +46,12 @@ fn the_end_of_an_nfs_export_leaves_those_of_similar_names() {
         field.must(1, &format!("volume start {volume}"));
         field.must(1, &format!("volume set {volume} ganesha.enable on"));
     }
+    field.must(1, "volume stop data");
+    must(node, "rm /run/dbus");
+    field.must(1, "volume start data");
+    field.until("it is exported again", SETTLE, |_| {
+        node.sh("grep 'AddExport.*/export.data.conf' /run/dbus").exit == 0
+    });
     field.must(1, "volume set data ganesha.enable off");
     let left = "cd /run/gluster/shared_storage/nfs-ganesha; grep -o 'export[.].*conf' ganesha.conf; ls exports";
     let kept = "export.bigdata.conf\nexport.data-1.conf\n";
