@@ -270,6 +270,16 @@ mod tests {
     }
 
     #[test]
+    fn the_former_name_counts_in_any_case() {
+        let mut pool = pool();
+        let volume = Arc::make_mut(&mut pool.volumes).get_mut("v").unwrap();
+        Arc::make_mut(volume).bricks[1].host = "Other".to_owned();
+        let commit = run(&pool, ["other", "new"], OTHER).unwrap();
+        let [_, Edit::PutVolume(v), _] = &commit.edits[..] else { panic!("{:?}", commit.edits) };
+        assert_eq!(hosts(v), ["h", "new"]);
+    }
+
+    #[test]
     fn more_volumes_than_a_change_has_room_for_are_swept() {
         let names: Vec<String> =
             (0..=crate::options::RECORDS_MAX).map(|n| format!("v{n}")).collect();

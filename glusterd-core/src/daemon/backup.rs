@@ -53,8 +53,9 @@ pub fn keep_names(records: &mut Records, files: &View) -> Vec<HostRename> {
 /// Whether the brick's node still has the brick's host name. Then the brick alone has moved, as to another network.
 fn is_in_use(files: &View, former: &Brick) -> bool {
     let mut bricks = files.volumes.values().flat_map(|volume| &volume.bricks);
-    bricks.any(|brick| brick.node == former.node && brick.host == former.host)
-        || files.peers.get(&former.node).is_some_and(|peer| peer.hostnames.contains(&former.host))
+    let is_former = |host: &String| host.eq_ignore_ascii_case(&former.host);
+    bricks.any(|brick| brick.node == former.node && is_former(&brick.host))
+        || files.peers.get(&former.node).is_some_and(|peer| peer.hostnames.iter().any(is_former))
 }
 
 fn rename_node(saved: &mut Records, rename: &HostRename) {

@@ -200,7 +200,7 @@ impl Supervisor {
             .map_err(|error| format!("whether {} was a volume's is not known: {error}", brick.path))
     }
 
-    /// Where this node's bricks really lie, each with its volume. The files of stock's daemon do not say. `must_know`: a clone's or a restored
+    /// Where this node's bricks lay when they were added and where links lead now, each with its volume. `must_know`: a clone's or a restored
     /// volume's file system is to go, on which others may have made bricks. Plain snapshots have to be removable beside a disk that hangs.
     ///
     /// # Errors
@@ -211,11 +211,11 @@ impl Supervisor {
         must_know: bool,
     ) -> Result<Vec<(String, VolumeName)>, String> {
         let place = async |volume: &Volume, brick: &Brick| {
-            let mut place = brick.place().to_owned();
-            if place == brick.path && brick.mount.is_none() {
+            let mut places = vec![brick.place().to_owned()];
+            if brick.mount.is_none() {
                 let read = resolve(self.host.clone(), brick.path.clone());
                 match self.on_disk_of(volume, brick, read).await {
-                    Ok(found) => place = found,
+                    Ok(found) => places.push(found),
                     Err(why) if must_know => {
                         return Err(format!(
                             "{why}, and a link may lead from there into the file system that is to go"
@@ -227,12 +227,14 @@ impl Supervisor {
                     ),
                 }
             }
-            Ok((place, volume.name.clone()))
+            places.dedup();
+            Ok(Vec::from_iter(places.into_iter().map(|place| (place, volume.name.clone()))))
         };
         let own = view.volumes.values().flat_map(|volume| {
             volume.local_bricks(view.me).map(move |(_, brick)| place(volume, brick))
         });
-        join_all(own).await.into_iter().collect()
+        let places: Result<Vec<_>, String> = join_all(own).await.into_iter().collect();
+        Ok(places?.concat())
     }
 
     /// Notes this node's bricks that volumes have left, for those that a former build has mounted.

@@ -44,9 +44,12 @@ impl VolumeBricks {
     }
 
     /// Whether the clients of the `former` version do harm. They do none for a replaced brick that is down: they note what it
-    /// lacks, which counts for the one in its place.
+    /// lacks, which counts for the one in its place. A set of which no brick is left can have its ids too: a set that was added after its
+    /// removal gets them again, and a restored snapshot keeps them.
     pub(super) fn forbids(&self, former: &Volume, runs: impl Fn(&Brick) -> bool) -> bool {
+        let mut sets = former.bricks.chunks(former.layout.leaf());
         !self.has_ids_of(former)
+            || sets.any(|set| !set.iter().any(|brick| self.has(brick)))
             || former.bricks.iter().any(|brick| !self.has(brick) && runs(brick))
     }
 }
@@ -108,6 +111,7 @@ mod tests {
         check(&["/c", "/b"], true, true);
         check(&["/a", "/b", "/c"], false, true);
         check(&["/a"], false, true);
+        check(&["/c", "/d"], false, true);
         let replaced = |paths: &[&str]| {
             VolumeBricks::with_replacements(&numbered(&["/a", "/b"]), &numbered(paths))
         };

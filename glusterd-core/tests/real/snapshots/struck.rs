@@ -327,7 +327,8 @@ fn no_file_system_is_deleted_while_the_way_to_a_brick_cannot_be_read() {
     let machine = with_clone();
     machine.must("volume delete c");
     let kept = format!("/run/top/{}", copies(&machine)[0]);
-    must(&machine, "mkdir -p /srv/b/a/link");
+    // The brick's record says where the link has led at first.
+    must(&machine, "mkdir -p /srv/b/a /srv/b/first && ln -s ../first /srv/b/a/link");
     machine.must("volume create w node1:/srv/b/a/link/other force");
     let advice = "glusterd health | grep -o 'glusterd brick delete [^ ]* --yes' > /run/delete";
     machine.until("the bricks are named", SETTLE, |it| it.sh(advice).exit == 0);
