@@ -110,6 +110,7 @@ impl DaemonParts {
             tracing::warn!(path = %damage.path.display(), reason = damage.reason, "unusable file");
         }
         let (reports, unread) = mpsc::channel(REPORTS_MAX);
+        let filters = mirror.filters.clone();
         let mut parts =
             DaemonParts::new(settings, &dependencies, mirror, &loaded.view_to_serve(), reports);
         parts.unreadable = loaded.unreadable.as_slice().into();
@@ -122,7 +123,7 @@ impl DaemonParts {
         tokio::spawn(remove_unowned(local.clone()));
         tokio::spawn(count_quotas(local.clone(), parts.files.clone()));
         tokio::spawn(TaskTracker::new(store.clone(), parts.supervisor.clone()).run(unread));
-        tokio::spawn(follow_release(store.clone(), host.clone()));
+        tokio::spawn(follow_release(store.clone(), host.clone(), filters));
         parts.expect_own_bricks();
         Ok(parts)
     }

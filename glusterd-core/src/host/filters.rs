@@ -24,16 +24,30 @@ const FILTER_TIMEOUT: Duration = Duration::from_secs(20);
 const LEFT_OUT_FOR: Duration = Duration::from_secs(600);
 
 /// The programs of one folder, as they are at each use. The default has none.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct VolfileFilters {
-    folder: Option<PathBuf>,
+    /// All clones share it.
+    folder: Arc<Mutex<Option<PathBuf>>>,
     timeout: Duration,
     timed_out: Arc<Mutex<HashMap<PathBuf, Instant>>>,
 }
 
+impl Default for VolfileFilters {
+    fn default() -> VolfileFilters {
+        let (folder, timed_out) = Default::default();
+        VolfileFilters { folder, timeout: FILTER_TIMEOUT, timed_out }
+    }
+}
+
 impl VolfileFilters {
     pub fn in_folder(folder: impl Into<PathBuf>) -> VolfileFilters {
-        VolfileFilters { folder: Some(folder.into()), timeout: FILTER_TIMEOUT, ..Self::default() }
+        VolfileFilters { folder: Arc::new(Mutex::new(Some(folder.into()))), ..Self::default() }
+    }
+
+    /// These filters and their clones are those in the folder of `other` from now on, if it has one.
+    pub fn replace_with(&self, other: &VolfileFilters) {
+        let Some(folder) = other.folder.lock().clone() else { return };
+        *self.folder.lock() = Some(folder);
     }
 
     /// The volfile at `path` after all filters, in the order of their names. It blocks, also while descriptors have run out. A filter that cannot be run or does not
@@ -54,7 +68,8 @@ impl VolfileFilters {
     fn programs(&self) -> Vec<PathBuf> {
         let is_program = |about: fs::Metadata| about.is_file() && about.mode() & 0o111 != 0;
         // Where there is no such folder, no descriptor is waited for.
-        let folder = self.folder.iter().filter(|folder| folder.is_dir());
+        let folder = self.folder.lock().clone();
+        let folder = folder.iter().filter(|folder| folder.is_dir());
         let entries =
             folder.flat_map(|it| block_in_shortage(|| fs::read_dir(it))).flatten().flatten();
         let mut paths: Vec<_> = entries.map(|entry| entry.path()).collect();

@@ -78,7 +78,7 @@ pub struct Mirror {
     bind_address: Option<String>,
     /// Of the programs on this node, for what is loaded.
     pub(super) release: Release,
-    filters: VolfileFilters,
+    pub filters: VolfileFilters,
     /// Written, and not flushed yet.
     unsynced: Arc<parking_lot::Mutex<BTreeSet<PathBuf>>>,
     /// Whether the last view could not be written as a whole.

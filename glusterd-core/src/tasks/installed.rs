@@ -1,6 +1,6 @@
 //! Notices that other GlusterFS programs are installed: files and answers are then made for those.
 
-use crate::host::{Host, found_release};
+use crate::host::{Host, VolfileFilters, certificate_folder, found_release, installed_filters};
 use crate::store::Store;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,14 +8,22 @@ use std::time::Duration;
 /// A package manager exchanges the daemon as well, as a rule, so that nobody waits for this.
 const LOOK: Duration = Duration::from_secs(10);
 
-/// Looks again and again, for ever.
-pub async fn follow_release(store: Arc<Store>, host: Arc<dyn Host>) {
+/// Looks again and again, for ever. `filters`: those with which volfiles are written; each release has a folder for them.
+pub async fn follow_release(store: Arc<Store>, host: Arc<dyn Host>, filters: VolfileFilters) {
+    let first_certificates = certificate_folder(&*host).await;
     loop {
         tokio::time::sleep(LOOK).await;
         let was = store.view().release;
         if let Some(release) = found_release(&*host).await.filter(|release| *release != was) {
             tracing::info!(%was, now = %release, "another GlusterFS release is installed");
+            filters.replace_with(&installed_filters(&*host).await);
             store.set_release(release);
+            let certificates = certificate_folder(&*host).await;
+            if certificates != first_certificates {
+                tracing::warn!(
+                    "its programs read certificates in {certificates}, and glusterd reads those in {first_certificates} until it is restarted"
+                );
+            }
         }
     }
 }

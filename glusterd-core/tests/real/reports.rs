@@ -147,7 +147,8 @@ fn a_filter_changes_the_volfile_that_is_served() {
     let machine = Sandbox::new(Kind::Ours);
     let script = r#"set -e
         lib=$(dirname $(ls -d /usr/lib/*/glusterfs/*/xlator | tail -1))
-        mkdir /run/lib; cp -a $lib/. /run/lib; mount --bind /run/lib $lib; mkdir -p $lib/filter
+        mkdir -p /run/lib/{new,work}
+        mount -t overlay -o lowerdir=${lib%/*},upperdir=/run/lib/new,workdir=/run/lib/work overlay ${lib%/*}; mkdir -p $lib/filter
         printf '#!/bin/sh\nsed -i "s/option ping-timeout .*/option ping-timeout 17/" $1\n' > $lib/filter/mine
         chmod +x $lib/filter/mine"#;
     assert_eq!(machine.sh(script).exit, 0);
@@ -156,6 +157,14 @@ fn a_filter_changes_the_volfile_that_is_served() {
     machine.must("volume set v network.ping-timeout 30");
     assert!(machine.must("system:: getspec v").contains("ping-timeout 17"));
     assert!(machine.read("/var/lib/glusterd/vols/v/v.tcp-fuse.vol").contains("ping-timeout 17"));
+    // A later release is installed while the daemon runs, and the filter moves to its folder.
+    let upgrade = r#"set -e; lib=$(dirname $(ls -d /usr/lib/*/glusterfs/*/xlator | tail -1)); new=${lib%.*}.99
+        mkdir -p $new/filter; sed s/17/19/ $lib/filter/mine > $new/filter/mine; chmod +x $new/filter/mine
+        rm $lib/filter/mine; ln -s $lib/xlator $new/xlator"#;
+    assert_eq!(machine.sh(upgrade).exit, 0);
+    machine.until("the release's filter runs", SETTLE, |it| {
+        it.must("system:: getspec v").contains("ping-timeout 19")
+    });
 }
 
 /// Ends the daemons, moves the folder of `v` and its files to the name `new` on every node, and starts them again.
