@@ -305,6 +305,7 @@ fn volume() -> Volume {
         snapshot: None,
         start_epoch: 0,
         forced_at: Vec::new(),
+        former_expressions: Vec::new(),
         task: None,
         sessions: vec![],
     }

@@ -35,6 +35,7 @@ mod motion;
 #[cfg(test)]
 mod motion_tests;
 mod new_copies;
+mod option_checks;
 mod options_in_motion;
 pub mod peers;
 mod placing;

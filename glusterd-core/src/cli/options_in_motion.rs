@@ -3,7 +3,7 @@
 //! Stock's daemon refuses only to set `performance.parallel-readdir` then, and not to reset it.
 
 use crate::model::Refusal;
-use crate::options::OptionChange;
+use crate::options::{OptionChange, changes_expressions};
 use crate::store::View;
 
 /// It gives the sets other names, and a file that is being moved notes its destination by name.
@@ -11,7 +11,8 @@ use crate::store::View;
 const PARALLEL_READDIR: &str = "performance.parallel-readdir";
 
 /// # Errors
-/// Writes to a file that is being moved would fail, or mounts would make files on bricks that leave.
+/// Writes to a file that is being moved would fail, mounts would make files on bricks that leave, or files would be moved to
+/// where clients do not look.
 pub fn refuse_options_in_motion(view: &View, change: &OptionChange) -> Result<(), Refusal> {
     for (before, after) in change.before_and_after(&view.volumes) {
         let renames_sets =
@@ -30,6 +31,12 @@ pub fn refuse_options_in_motion(view: &View, change: &OptionChange) -> Result<()
                 before.name
             )));
         }
+        if changes_expressions(before, after) && before.is_moving() {
+            return Err(Refusal::staged(format!(
+                "Files of {} are being moved by the present expressions for hashing. First stop that, or wait until it has completed",
+                before.name
+            )));
+        }
     }
     Ok(())
 }
@@ -42,12 +49,21 @@ mod tests {
 
     #[test]
     fn sets_keep_their_names_until_the_files_have_moved() {
+        check_reset(PARALLEL_READDIR, "on");
+    }
+
+    #[test]
+    fn names_keep_their_hashes_until_the_files_have_moved() {
+        check_reset("cluster.extra-hash-regex", "a");
+    }
+
+    fn check_reset(key: &str, value: &str) {
         for (status, is_taken) in [(DefragStatus::Started, false), (DefragStatus::Complete, true)] {
             let (id, kind, bricks) = (Default::default(), TaskKind::Rebalance, Vec::new());
             let task = Task { id, kind, command: 1, commit_hash: 1, status, bricks, over: false };
             let after = Volume { task: Some(task), ..sample::volume("v", &["/a", "/b"]) };
             let mut before = after.clone();
-            before.options.set(PARALLEL_READDIR, "on");
+            before.options.set(key, value);
             let change = OptionChange { volumes: vec![after], ..OptionChange::default() };
             let checked = refuse_options_in_motion(&sample::view(vec![before]), &change);
             assert_eq!(checked.is_ok(), is_taken);

@@ -2,20 +2,12 @@
 //!
 //! Decided in `options`. Facts: glusterd-handler.c:2020; glusterd-hooks.c:215 (v10.3).
 
-use super::brick_needs::check_changed_needs;
-use super::brick_translators::refuse_other_translators;
 use super::common::{self, CommandArgs};
-use super::compression::check_compression;
 use super::exports::{EXPORT_STAYS, change_exports, ended_exports};
 use super::graphs::VolumeGraphs;
-use super::options_in_motion::refuse_options_in_motion;
-use super::rehashed_files::refuse_rehashed_files;
+use super::option_checks::{FileChecks, check_option_change};
 use super::replication::{keep_hearing, refuse_deafness};
 use super::set::{commit, lifts_quorum, pool, target};
-use super::shards::check_shards;
-use super::shared_process::check_shared_processes;
-use super::stale_attributes::refuse_stale_attributes;
-use super::unhealed::check_former_bricks;
 use crate::model::Refusal;
 use crate::ops::{Access, CommandHooks, Commit, Operation, PlanContext};
 use crate::options::{Graphs, OptionChange, ResetRequest, Target, reset};
@@ -71,18 +63,13 @@ impl Operation for ResetVolume {
         }
         common::put_id(cx.view, &self.volume, reply);
         self.check_start(cx, &reset.change)?;
-        check_compression(cx.view, &reset.change)?;
-        refuse_other_translators(cx, &reset.change)?;
-        refuse_options_in_motion(cx.view, &reset.change)?;
         // Stock's answer to a reset of all advises `force`, and does not name the options that would go with it.
-        if !self.force || request.key.is_none() {
-            check_shards(cx, &reset.change).await?;
-            refuse_stale_attributes(cx, &reset.change).await?;
-            refuse_rehashed_files(cx, &reset.change).await?;
-        }
-        check_former_bricks(cx, &reset.change).await?;
-        check_changed_needs(cx, &reset.change).await?;
-        check_shared_processes(cx, &reset.change).await?;
+        let file_checks = if self.force && request.key.is_some() {
+            FileChecks::Skipped
+        } else {
+            FileChecks::Made
+        };
+        check_option_change(cx, &reset.change, file_checks).await?;
         // As in stock, a reset stands whatever NFS-Ganesha says; but the administrator hears of it.
         let refused = change_exports(cx, &reset.change).await.err();
         let may_stay =

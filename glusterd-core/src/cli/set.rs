@@ -3,20 +3,13 @@
 //! What is legal and what changes is decided in `options`; here requests are read, graphs and
 //! nodes are brought in. Facts: glusterd-handler.c:1900-2010; glusterd-hooks.c:150-215 (v10.3).
 
-use super::brick_needs::{check_changed_needs, refuse_snapd_at_other_port};
-use super::brick_translators::refuse_other_translators;
 use super::common::{self, CommandArgs, STAGING, blamed};
-use super::compression::check_compression;
 use super::exports::{EXPORT_STAYS, change_exports, end_left_export, ended_exports};
 use super::graphs::VolumeGraphs;
+use super::hosts::confirm_host;
 use super::masters;
-use super::options_in_motion::refuse_options_in_motion;
-use super::rehashed_files::refuse_rehashed_files;
-use super::replication::{refuse_deafness, refuse_unreadable_changelog};
-use super::shards::check_shards;
-use super::shared_process::check_shared_processes;
-use super::stale_attributes::refuse_stale_attributes;
-use super::unhealed::check_former_bricks;
+use super::option_checks::{FileChecks, check_option_change};
+use super::replication::refuse_deafness;
 use crate::host::NODE_ARGUMENT;
 use crate::model::{Global, NodeId, Refusal};
 use crate::ops::{
@@ -24,8 +17,8 @@ use crate::ops::{
     PlanContext, Responses,
 };
 use crate::options::{
-    EXPORTED, Needs, NodeFacts, OptionChange, PoolOptions, Set, Target, apply_set,
-    forget_outdated_rebalance, help_text, help_xml, refuse_unreachable_quorum, stage_set,
+    EXPORTED, Needs, NodeFacts, OptionChange, PoolOptions, Set, Target, apply_set, help_text,
+    help_xml, note_former_expressions, stage_set,
 };
 use crate::rpc::Dict;
 use crate::store::{Edit, View};
@@ -113,24 +106,13 @@ impl Operation for SetVolume {
             None => stage_set(&pool, &set, &NodeFacts::default(), &graphs)?,
         }
         let change = apply_set(&pool, &set, &graphs)?;
-        check_compression(cx.view, &change)?;
-        refuse_other_translators(cx, &change)?;
-        refuse_options_in_motion(cx.view, &change)?;
-        for (before, after) in change.before_and_after(&cx.view.volumes) {
-            refuse_unreachable_quorum(before, after)?;
-        }
-        refuse_unreadable_changelog(cx.view, &change)?;
-        refuse_snapd_at_other_port(cx.view, &change)?;
-        check_changed_needs(cx, &change).await?;
-        check_shards(cx, &change).await?;
-        refuse_stale_attributes(cx, &change).await?;
-        refuse_rehashed_files(cx, &change).await?;
-        check_former_bricks(cx, &change).await?;
-        check_shared_processes(cx, &change).await?;
+        check_option_change(cx, &change, FileChecks::Made).await?;
         change_exports(cx, &change).await?;
         common::put_id(cx.view, volume, reply);
         let mut first = ended_exports(cx, &change);
         if shared_storage(pairs) == Some("enable") {
+            // The hook script gives this name to a brick. This node may have found it by itself, and be the only one that knows it.
+            confirm_host(cx, cx.view.own_name(), cx.view.me).await?;
             let alive = cx.view.alive.iter();
             first.extend(alive.map(|node| (*node, ClearSharedStorage.into())));
         }
@@ -178,7 +160,7 @@ pub fn commit(cx: &PlanContext<'_>, change: OptionChange) -> Commit {
     };
     let volumes = change.volumes.into_iter().map(|mut volume| {
         if let Some(before) = cx.view.volumes.get(&volume.name) {
-            forget_outdated_rebalance(before, &mut volume);
+            note_former_expressions(before, &mut volume);
         }
         Edit::PutVolume(Box::new(volume))
     });

@@ -7,7 +7,7 @@
 use crate::model::{
     DefragStatus, FileState, Global, NodeId, OptionList, ReplicationSession, Status, Volume,
 };
-use crate::options::{is_apart, is_bound_to_data, is_own_key};
+use crate::options::{is_apart, is_bound_to_data, is_own_key, note_former_expressions};
 use std::collections::BTreeSet;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -160,6 +160,7 @@ pub fn taken_volume(files: &Volume, there: Option<&Volume>) -> Volume {
     }
     volume.start_epoch = there.start_epoch;
     volume.forced_at.clone_from(&there.forced_at);
+    volume.former_expressions.clone_from(&there.former_expressions);
     volume.accept_version(files.version);
     for brick in &mut volume.bricks {
         let known = there.bricks.iter().find(|known| known.reference() == brick.reference());
@@ -173,6 +174,7 @@ pub fn taken_volume(files: &Volume, there: Option<&Volume>) -> Volume {
     if id(&volume) == id(there) {
         volume.task = there.task.clone();
     }
+    note_former_expressions(there, &mut volume);
     volume
 }
 

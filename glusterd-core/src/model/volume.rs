@@ -151,6 +151,9 @@ pub struct Volume {
     /// Its version each time that the built-in store was forced to go on without other nodes; see [`Volume::note_forced_quorum`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forced_at: Vec<u32>,
+    /// Earlier values of `cluster.extra-hash-regex` and `cluster.rsync-hash-regex`, by which files may still lie where they do.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_expressions: Vec<[String; 2]>,
     pub op_version: u32,
     pub client_op_version: u32,
     /// Times quota was enabled.
@@ -198,6 +201,7 @@ impl Volume {
             snapshot: None,
             start_epoch: 0,
             forced_at: Vec::new(),
+            former_expressions: Vec::new(),
             task: None,
             sessions: Vec::new(),
         }

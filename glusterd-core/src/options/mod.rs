@@ -49,8 +49,8 @@ pub use help::{help_text, help_xml};
 pub use map::OptionMap;
 pub use node::{TranslatorNode, check_nodes};
 pub use of_data::{
-    COMPRESSION, forget_outdated_rebalance, is_bound_to_data, is_needed_by_files, rehashed_names,
-    renamed_attribute, with_stale_attributes,
+    COMPRESSION, changes_expressions, is_bound_to_data, is_needed_by_files,
+    note_former_expressions, rehashed_names, renamed_attribute, with_stale_attributes,
 };
 pub use of_process::{is_apart, process_options_apart};
 pub use opt::{Declared, Opt, Range, Reset, Rule, Scope, Value};

@@ -2,6 +2,7 @@
 
 use super::of_process::is_of_process;
 use crate::model::{DefragStatus, NUFA, SHARDING, SWITCH, Task, TaskKind, Volume, boolean};
+use std::collections::BTreeSet;
 
 /// The option with which mounts and bricks compress what they send each other.
 pub const COMPRESSION: &str = "network.compression";
@@ -117,7 +118,7 @@ fn is_completed_rebalance(task: &Task) -> bool {
 }
 
 /// Extended regular expressions for the names that clients would look for on another set after the change, and nowhere else. While they
-/// have asked all sets, the expressions may have been the defaults, unless a rebalance has completed with the present ones.
+/// have asked all sets, the expressions may have been the noted ones or the defaults, unless a rebalance has completed with the present ones.
 /// Facts: xlators/cluster/dht/src/dht-shared.c:313, dht-common.c:3012 (v10.3).
 pub fn rehashed_names<'v>(before: &'v Volume, after: &'v Volume) -> Vec<&'v str> {
     if !may_be_spread(before) || asks_all_sets(after) {
@@ -126,18 +127,34 @@ pub fn rehashed_names<'v>(before: &'v Volume, after: &'v Volume) -> Vec<&'v str>
     let mut former = vec![expressions(before)];
     if asks_all_sets(before) && !before.task.as_ref().is_some_and(is_completed_rebalance) {
         former.push(EXPRESSIONS.map(|(_, default)| default));
+        former.extend(before.former_expressions.iter().map(|it| it.each_ref().map(String::as_str)));
     }
     let pairs = former.into_iter().flat_map(|it| it.into_iter().zip(expressions(after)));
     let changed = pairs.filter(|(old, new)| old != new).flat_map(<[&str; 2]>::from);
-    changed.filter(|it| *it != "none").collect()
+    let once: BTreeSet<&str> = changed.filter(|it| *it != "none").collect();
+    once.into_iter().collect()
 }
 
-/// A rebalance that has completed with other expressions says nothing of where files are, so it is over.
-pub fn forget_outdated_rebalance(before: &Volume, after: &mut Volume) {
-    if asks_all_sets(after) && expressions(before) != expressions(after) {
-        let outdated = after.task.iter_mut().filter(|task| is_completed_rebalance(task));
-        outdated.for_each(|task| task.over = true);
+/// Notes the expressions that a change gives up while clients ask all sets. A rebalance that has completed with them says nothing of
+/// where files are any more, so it is over.
+pub fn note_former_expressions(before: &Volume, after: &mut Volume) {
+    if !asks_all_sets(after) {
+        after.former_expressions.clear();
+    } else if changes_expressions(before, after) {
+        if let Some(task) = after.task.as_mut().filter(|task| is_completed_rebalance(task)) {
+            task.over = true;
+            after.former_expressions.clear();
+        }
+        let former = expressions(before).map(str::to_owned);
+        if may_be_spread(before) && !after.former_expressions.contains(&former) {
+            after.former_expressions.push(former);
+        }
     }
+}
+
+/// Whether the change gives some names another hash.
+pub fn changes_expressions(before: &Volume, after: &Volume) -> bool {
+    expressions(before) != expressions(after)
 }
 
 /// The new name of DHT's attributes, if clients would no longer know the empty files that point to a file's set, and take them for the files.
@@ -228,9 +245,26 @@ mod tests {
         second.options.set(EXTRA_REGEX, "a");
         let last = volume("cluster.extra-hash-regex=a");
         assert!(rehashed_names(&second, &last).is_empty());
-        forget_outdated_rebalance(&first, &mut second);
+        note_former_expressions(&first, &mut second);
         assert_eq!(rehashed_names(&second, &last), ["a"]);
         assert!(rehashed_names(&volume("cluster.lookup-optimize=off"), &volume("")).is_empty());
+    }
+
+    #[test]
+    fn expressions_count_until_a_rebalance_also_when_they_are_gone() {
+        let mut now = volume("cluster.extra-hash-regex=a");
+        for value in ["b", "none"] {
+            let mut after = now.clone();
+            after.options.set(LOOKUP_OPTIMIZE, "off");
+            after.options.set(EXTRA_REGEX, value);
+            note_former_expressions(&now, &mut after);
+            now = after;
+        }
+        let mut last = now.clone();
+        last.options.set(LOOKUP_OPTIMIZE, "on");
+        assert_eq!(rehashed_names(&now, &last), ["a", "b"]);
+        note_former_expressions(&now, &mut last);
+        assert!(last.former_expressions.is_empty());
     }
 
     #[test]

@@ -414,6 +414,7 @@ mod tests {
             snapshot: None,
             start_epoch: 1,
             forced_at: Vec::new(),
+            former_expressions: Vec::new(),
             task: None,
             sessions: vec![],
         }

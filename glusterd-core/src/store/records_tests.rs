@@ -48,6 +48,7 @@ fn volume() -> Volume {
         }),
         start_epoch: 9,
         forced_at: Vec::new(),
+        former_expressions: Vec::new(),
         task: Some(Task {
             id,
             kind: TaskKind::FixLayout,

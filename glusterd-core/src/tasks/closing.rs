@@ -145,6 +145,7 @@ mod tests {
             snapshot: None,
             start_epoch: 1,
             forced_at: Vec::new(),
+            former_expressions: Vec::new(),
             task: Some(task),
             quota: Default::default(),
             sessions: vec![],

@@ -75,6 +75,7 @@ pub fn volume(layout: Layout, subvolumes: usize) -> Volume {
         snapshot: None,
         start_epoch: 1,
         forced_at: Vec::new(),
+        former_expressions: Vec::new(),
         task: None,
         sessions: vec![],
     };

@@ -1,19 +1,8 @@
 //! Options that fit a volume when they are set, and no longer after a change of its bricks or of another option.
 
 use super::field::{Backend, Field, Plan};
-use super::former_bricks::{must, refused, with_mounted};
+use super::former_bricks::{in_new_mount, refused, with_mounted};
 use super::sandbox::is_release_11;
-
-/// Runs the script in a mount that is made for it.
-#[track_caller]
-fn in_new_mount(field: &Field, script: &str) {
-    must(
-        &field.client,
-        &format!(
-            "umount /mnt/m; mount -t glusterfs node1:/v /mnt/m && mountpoint /mnt/m && cd /mnt/m && {script}"
-        ),
-    );
-}
 
 #[test]
 fn copies_do_not_become_fewer_than_their_fixed_quorum() {
@@ -30,7 +19,6 @@ fn copies_do_not_become_fewer_than_their_fixed_quorum() {
     field.must(1, remove);
     refused(&field, "volume set v cluster.quorum-type fixed", too_few);
     field.must(1, "volume remove-brick v replica 1 node2:/srv/b/v force");
-    must(&field.client, "umount /mnt/m");
     field.must(1, "volume set v cluster.quorum-type fixed");
     let add = "volume add-brick v replica 2 node2:/srv/b/new force";
     refused(&field, add, too_few);

@@ -1,7 +1,7 @@
 //! The packaged hook scripts do what they are for.
 
 use super::field::{Backend, Field, Plan, SETTLE};
-use super::former_bricks::must;
+use super::former_bricks::{must, refused};
 
 /// The script writes into /etc/fstab: each machine gets an /etc of its own.
 fn own_etc(field: &Field) {
@@ -15,6 +15,14 @@ fn own_etc(field: &Field) {
 #[test]
 fn shared_storage_is_made_and_mounted() {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    let rename = |script| [2, 3].map(|node| field.edit_hosts(node, script));
+    rename("s/node1/unknown/");
+    refused(
+        &field,
+        "volume set all cluster.enable-shared-storage enable",
+        "does not find that node",
+    );
+    rename("s/unknown/node1/");
     own_etc(&field);
     let mounted =
         |node: usize| field.node(node).sh("mountpoint -q /run/gluster/shared_storage").exit == 0;

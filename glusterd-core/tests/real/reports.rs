@@ -1,6 +1,7 @@
 //! What users of stock's daemon have reported or scripted, on three nodes with the same brick paths.
 
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::former_bricks::in_new_mount;
 use super::network;
 use super::operators::finds;
 use super::sandbox::{Kind, Sandbox};
@@ -595,15 +596,6 @@ fn sharding_stays_on_while_files_have_shards() {
     field.must(1, "volume reset v features.shard force");
 }
 
-/// What the script prints in a mount of `v` that has nothing in its caches.
-fn in_new_mount(field: &Field, script: &str) -> String {
-    let all =
-        format!("mount -t glusterfs node1:/v /mnt/m && (cd /mnt/m && {script}); umount /mnt/m");
-    let done = field.client.sh(&all);
-    assert_eq!(done.exit, 0, "{done:?}");
-    done.out
-}
-
 #[test]
 fn no_file_is_hidden_by_another_hash_nor_freed_from_retention() {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);
@@ -645,6 +637,12 @@ fn no_file_is_hidden_by_another_hash_nor_freed_from_retention() {
         assert!(refused.err.contains(r#"there is "/d/f"#), "{refused:?}");
     }
     rebalance();
+    field.must(1, "volume set v cluster.extra-hash-regex none");
+    let refused = field.gluster(1, "volume set v cluster.lookup-optimize on");
+    are_found();
+    assert!(refused.err.contains(r#"there is "/d/f"#), "{refused:?}");
+    field.must(1, set);
+    rebalance();
     field.must(
         1,
         "volume set v cluster.lookup-optimize on worm-file-level on retention-mode enterprise",
@@ -666,7 +664,7 @@ fn compression_corrupts_no_file() {
     let refused = |command: &str, part: &str| {
         let done = field.gluster(1, &format!("volume {command}"));
         assert_eq!(in_new_mount(&field, "seq 50000 > f; sync f"), "");
-        assert_eq!(in_new_mount(&field, "seq 50000 | cmp - f 2>&1"), "", "{command}");
+        assert_eq!(in_new_mount(&field, "seq 50000 | cmp - f"), "", "{command}");
         assert!(done.err.contains(part), "{command}: {done:?}");
     };
     refused("set v network.compression on", "First: gluster volume stop v");
