@@ -150,7 +150,9 @@ fn node_called(view: &View, name: &str) -> Option<NodeId> {
     let of_pool = view.peer_called(name).map(|peer| peer.id);
     let volumes = || view.volumes.values().chain(view.snapshot_volumes());
     let mut bricks = volumes().flat_map(|volume| &volume.bricks);
-    of_pool.or_else(|| bricks.find(|brick| brick.host == name).map(|brick| brick.node))
+    of_pool.or_else(|| {
+        bricks.find(|brick| brick.host.eq_ignore_ascii_case(name)).map(|brick| brick.node)
+    })
 }
 
 /// `None`: the volume has not had the name.

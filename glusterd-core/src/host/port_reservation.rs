@@ -68,7 +68,7 @@ fn reserve(any: SocketAddr) -> Result<OwnedFd, Errno> {
         Err(Errno::ADDRINUSE) => {
             sockopt::set_socket_reuseaddr(&reservation, true)?;
             bind(&reservation, &any)?;
-            end_reuse(any)?;
+            let _listener = end_reuse(any)?;
             sockopt::set_socket_reuseaddr(&reservation, false)?;
         }
         bound => bound?,
@@ -78,15 +78,17 @@ fn reserve(any: SocketAddr) -> Result<OwnedFd, Errno> {
 
 /// While all sockets of a port were bound with `SO_REUSEADDR`, the kernel lets further ones in unchecked, and with `SO_REUSEPORT` they can
 /// listen. That ends once any socket has listened. Beside the daemon it has ended, and a second listener would take some of its callers.
-fn end_reuse(any: SocketAddr) -> Result<(), Errno> {
+/// The listener has to stay until a socket without that option has the port.
+fn end_reuse(any: SocketAddr) -> Result<Option<OwnedFd>, Errno> {
     let own = rustix::process::geteuid().as_raw();
     if listeners_at(any).is_ok_and(|listeners| listeners.iter().any(|(_, uid)| *uid == own)) {
-        return Ok(());
+        return Ok(None);
     }
     let socket = sharing_socket(any)?;
     sockopt::set_socket_reuseaddr(&socket, true)?;
     bind(&socket, &any)?;
-    listen(&socket, 0)
+    listen(&socket, 0)?;
+    Ok(Some(socket))
 }
 
 /// Listens at `address`, also if its port is reserved, and not beside another listener.

@@ -17,10 +17,13 @@ use crate::store::history::ChangeAuthor;
 use crate::store::{CommitError, Edit, VersionedView, View, abandoned};
 use coord_api::Revision;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// At taking back a change that a node could not carry out.
 const TAKE_BACK_ATTEMPTS: usize = 4;
+/// A node that stalls delays the answer no longer for a step whose failure is only logged.
+const AFTERWARDS_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Of a change that stays. Most failures of nodes pass, since these try again. One that is held does not, which the note says.
 fn outcome(view: &View, commit: Commit, mut failed: Vec<NodeFailed>) -> Result<String, Refusal> {
@@ -171,11 +174,12 @@ impl PoolNodes {
         if let Some(hooks) = &commit.hooks {
             self.local.post_hooks(hooks.event, &hooks.post, true);
         }
-        for (node, why) in self.send_all(&commit.afterwards, until).await {
-            tracing::warn!(%node, why, "a step after a change has failed");
-        }
         for event in &commit.events {
             self.local.host.tell_operators(event);
+        }
+        let until = until.min(Instant::now() + AFTERWARDS_TIMEOUT);
+        for (node, why) in self.send_all(&commit.afterwards, until).await {
+            tracing::warn!(%node, why, "a step after a change has failed");
         }
     }
 

@@ -156,10 +156,11 @@ impl RaftNode {
         (!is_answered && self.leader_contact.sending() == Some(leader)).then_some(leader)
     }
 
+    /// With a margin: a leader whose heartbeats are answered just too late must not pass.
     async fn answers_in_time(&self, id: u64, member: &MemberInfo) -> bool {
         let asked = Instant::now();
         self.ask_for_report(id, member).await.is_some()
-            && asked.elapsed() < self.timing.answer_timeout()
+            && asked.elapsed() < self.timing.answer_timeout() * 3 / 4
     }
 
     /// Otherwise the slow link is this member's own, or the leader is needed, for example to commit its own new address.
