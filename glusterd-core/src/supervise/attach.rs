@@ -4,6 +4,7 @@
 //! it would run twice, and the two share no locks.
 
 use super::brick;
+use super::brick_ends::PID_FILE_BYTES_MAX;
 use super::disk_reads::{DISK_TIMEOUT, disk_of, no_answer};
 use super::process_client::ProcessCall;
 use super::process_memory;
@@ -23,7 +24,6 @@ const ATTACH_BOUND: Duration = Duration::from_secs(30);
 /// Stands for no bound. The wait ends with the process.
 const LATE_BOUND: Duration = Duration::from_secs(365 * 24 * 3600);
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
-const PID_FILE_BYTES_MAX: u64 = 64;
 
 fn unanswered(pid: i32) -> String {
     format!(

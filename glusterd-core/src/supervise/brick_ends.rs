@@ -12,7 +12,7 @@ use std::sync::{Arc, Weak};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
 
-const PID_FILE_BYTES_MAX: u64 = 64;
+pub(super) const PID_FILE_BYTES_MAX: u64 = 64;
 
 impl Supervisor {
     /// Nothing is restarted, pid files stay: as in stock, a dead brick waits for a start. `detach_crashes` has the one exception.

@@ -4,7 +4,7 @@
 //! - How it listens. Its first brick decides for all whether connections are encrypted, and with which files.
 //!
 //! An empty file `PID.VALUE` in a folder for each of these says it, in memory as the processes are.
-//! A process does not tell which bricks it has either, so a file for each of these names it beside the pid file.
+//! A process does not tell which bricks it has either, so a file for each brick names its process, in case the pid file is lost.
 //! Facts: xlators/protocol/server/src/server.c:1535-1557, server-handshake.c:412-425 (v10.3).
 
 use super::start_notes::encryption_of;

@@ -4,13 +4,12 @@
 //! that are noted there: it keeps a brick open for a while after that has left it.
 
 use super::brick::is_adoptable;
+use super::brick_ends::PID_FILE_BYTES_MAX;
 use super::process_memory::noted_process;
 use super::record::BrickKey;
 use super::supervisor::Supervisor;
 use crate::host::{Process, restore_pid_file};
 use crate::model::{Brick, Volume};
-
-const PID_FILE_BYTES_MAX: u64 = 64;
 
 impl Supervisor {
     /// Has to be called before the first brick is started.

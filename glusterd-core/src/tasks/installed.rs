@@ -1,6 +1,9 @@
 //! Notices that other GlusterFS programs are installed: files and answers are then made for those.
 
-use crate::host::{Host, VolfileFilters, certificate_folder, found_release, installed_filters};
+use crate::host::{
+    Host, VolfileFilters, certificate_folder, certificate_folder_here, found_release,
+    installed_filters,
+};
 use crate::store::Store;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +13,6 @@ const LOOK: Duration = Duration::from_secs(10);
 
 /// Looks again and again, for ever. `filters`: those with which volfiles are written; each release has a folder for them.
 pub async fn follow_release(store: Arc<Store>, host: Arc<dyn Host>, filters: VolfileFilters) {
-    let first_certificates = certificate_folder(&*host).await;
     loop {
         tokio::time::sleep(LOOK).await;
         let was = store.view().release;
@@ -19,9 +21,10 @@ pub async fn follow_release(store: Arc<Store>, host: Arc<dyn Host>, filters: Vol
             filters.replace_with(&installed_filters(&*host).await);
             store.set_release(release);
             let certificates = certificate_folder(&*host).await;
-            if certificates != first_certificates {
+            let own = certificate_folder_here().to_string_lossy();
+            if certificates != own {
                 tracing::warn!(
-                    "its programs read certificates in {certificates}, and glusterd reads those in {first_certificates} until it is restarted"
+                    "its programs read certificates in {certificates}, and glusterd reads those in {own} until it is restarted"
                 );
             }
         }

@@ -1,4 +1,4 @@
-//! Links between distant sites, and a name service that answers late. Stock's daemon is slow there, and works.
+//! Links between distant sites, and a name service that answers late.
 
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::must;
