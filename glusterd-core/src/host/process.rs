@@ -3,12 +3,12 @@
 //! A daemon outlives us and is no child of ours, so it is known by its number and an argument of
 //! its command line. Anybody can give his own program such arguments, so it also has to run as this daemon's user.
 //! Signals and waits go through a pidfd that is opened first and compared second: a number that was reused is never
-//! signalled.
+//! signalled. Kernels before 5.3 have no pidfd, and some containers forbid it: there the number is compared just before it is used.
 
 use super::own_task::in_own_task;
 use super::proc_files::read_start;
 use super::shortage::ResourceShortage;
-use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
+use rustix::process::{Pid, PidfdFlags, kill_process, pidfd_open, pidfd_send_signal};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::process::Stdio;
@@ -187,8 +187,17 @@ fn open(target: &ProcessRef) -> io::Result<Option<OwnedFd>> {
 }
 
 pub(super) fn signal(target: &ProcessRef, signal: Signal) -> io::Result<bool> {
-    let Some(fd) = open(target)? else { return Ok(false) };
-    match pidfd_send_signal(&fd, signal.raw()) {
+    let sent = match open(target) {
+        Ok(None) => return Ok(false),
+        Ok(Some(fd)) => pidfd_send_signal(&fd, signal.raw()).map_err(io::Error::from),
+        Err(err) => Err(err),
+    };
+    let sent = match (sent, Pid::from_raw(target.pid)) {
+        (Ok(()), _) => Ok(()),
+        (Err(_), Some(pid)) if is_alive(target)? => kill_process(pid, signal.raw()),
+        (Err(_), _) => return Ok(false),
+    };
+    match sent {
         Ok(()) => Ok(true),
         Err(rustix::io::Errno::SRCH) => Ok(false),
         Err(err) => Err(err.into()),
@@ -219,11 +228,13 @@ fn registered(fd: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
     AsyncFd::with_interest(fd, Interest::READABLE)
 }
 
-/// Without a descriptor (none left, an old kernel) looking every second is what remains.
+/// Without a descriptor (none left, an old kernel) looking is what remains: often at first, since a command may wait.
 async fn poll_exit(target: &ProcessRef, err: &io::Error) -> bool {
     tracing::warn!(pid = target.pid, %err, "no descriptor for a process, polling it");
+    let mut pause = Duration::from_millis(10);
     while is_alive(target).unwrap_or(true) {
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        tokio::time::sleep(pause).await;
+        pause = (pause * 2).min(Duration::from_secs(1));
     }
     true
 }
@@ -398,6 +409,29 @@ mod tests {
         // Not reaped: a zombie is no process any more.
         assert!(look(target.pid).unwrap().is_none());
         child.wait().unwrap();
+    }
+
+    /// Runs a program for which the system call number `sys.argv[1]` fails with the error number `sys.argv[2]` (seccomp(2)).
+    const WITHOUT_CALL: &str = "
+import ctypes, os, struct, sys
+steps = [(0x20, 0, 0, 0), (0x15, 0, 1, int(sys.argv[1])), (6, 0, 0, 0x50000 | int(sys.argv[2])), (6, 0, 0, 0x7fff0000)]
+code = ctypes.create_string_buffer(b''.join(struct.pack('HBBI', *step) for step in steps))
+prctl, word = ctypes.CDLL(None).prctl, ctypes.c_ulong
+assert prctl(38, word(1), word(0), word(0), word(0)) == 0
+assert prctl(22, word(2), struct.pack('HP', len(steps), ctypes.addressof(code))) == 0
+os.execv(sys.argv[3], sys.argv[3:])
+";
+
+    #[test]
+    fn processes_are_ended_without_a_pidfd() {
+        use nix::libc::{ENOSYS, EPERM, SYS_pidfd_open, SYS_pidfd_send_signal};
+        for (call, error) in [(SYS_pidfd_open, ENOSYS), (SYS_pidfd_send_signal, EPERM)] {
+            let mut again = std::process::Command::new("python3");
+            again.args(["-c", WITHOUT_CALL, &call.to_string(), &error.to_string()]);
+            again.arg(std::env::current_exe().unwrap()).arg("is_found_signalled_and_seen_to_end");
+            let done = again.output().unwrap();
+            assert!(String::from_utf8_lossy(&done.stdout).contains("ok. 1 passed"), "{done:?}");
+        }
     }
 
     #[tokio::test]
