@@ -13,7 +13,7 @@ use std::time::Duration;
 
 const REOPEN: Duration = Duration::from_secs(1);
 
-/// Addresses at which a daemon runs with this uuid, other than the one that has some of `here`.
+/// Addresses at which a daemon runs with this uuid, on another machine than the one whose addresses are `here`.
 ///
 /// # Errors
 /// Something cannot be read.
@@ -44,9 +44,9 @@ pub async fn elsewhere_before(
 }
 
 fn others(registered: &[Registered], here: &[IpAddr]) -> Vec<IpAddr> {
-    let is_here = |one: &&Registered| one.addresses.iter().any(|address| here.contains(address));
-    let elsewhere = registered.iter().filter(|one| !is_here(one));
-    let addresses: BTreeSet<IpAddr> = elsewhere.flat_map(|one| one.addresses.clone()).collect();
+    let elsewhere = registered.iter().filter(|one| !one.is_on_machine(here));
+    let addresses = elsewhere.flat_map(|one| &one.addresses).filter(|at| !here.contains(at));
+    let addresses: BTreeSet<IpAddr> = addresses.copied().collect();
     addresses.into_iter().collect()
 }
 

@@ -52,8 +52,21 @@ impl Registered {
 
     /// Without link-local addresses, which come and go with every container.
     pub fn routed_addresses(&self) -> Vec<IpAddr> {
-        let is_routed = |at: &IpAddr| !matches!(at, IpAddr::V6(at) if at.is_unicast_link_local());
         self.addresses.iter().copied().filter(is_routed).collect()
+    }
+
+    /// Whether the daemon runs on the machine that has the addresses `all`, which may have got or lost some since it was announced.
+    /// One address in common is not enough: a bridge for containers has the same one on every machine.
+    pub fn is_on_machine(&self, all: &[IpAddr]) -> bool {
+        let has_others = |one: &[IpAddr], other: &[IpAddr]| {
+            one.iter().any(|at| is_routed(at) && !other.contains(at))
+        };
+        self.is_at_any(all)
+            && !(has_others(&self.addresses, all) && has_others(all, &self.addresses))
+    }
+
+    pub fn is_at_any(&self, addresses: &[IpAddr]) -> bool {
+        self.addresses.iter().any(|own| addresses.contains(own))
     }
 
     pub(super) fn to_json(&self) -> Vec<u8> {
@@ -63,6 +76,10 @@ impl Registered {
     fn places(&self) -> BTreeSet<IpAddr> {
         self.addresses.iter().copied().collect()
     }
+}
+
+fn is_routed(address: &IpAddr) -> bool {
+    !matches!(address, IpAddr::V6(at) if at.is_unicast_link_local())
 }
 
 /// Where this node can be reached from elsewhere.
@@ -122,7 +139,7 @@ pub async fn registered_at(
     addresses: &[IpAddr],
 ) -> coord_api::Result<Vec<Registered>> {
     let all = registered(coordinator).await?.into_iter();
-    Ok(all.filter(|one| one.addresses.iter().any(|own| addresses.contains(own))).collect())
+    Ok(all.filter(|one| one.is_at_any(addresses)).collect())
 }
 
 /// All running daemons, each once.

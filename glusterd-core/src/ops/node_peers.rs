@@ -283,8 +283,8 @@ impl LocalNode {
         let known =
             found.iter().map(FoundDaemon::node).find(|node| view.peers.contains_key(node))?;
         let other = view.peers.get(&known).filter(|_| known != view.me);
-        let elsewhere = membership::elsewhere(self.store.coordinator(), known, at).await.ok()?;
-        let is_copy = known == view.me || !elsewhere.is_empty();
+        let running = membership::registered_as(self.store.coordinator(), known).await.ok()?;
+        let is_copy = known == view.me || running.iter().any(|one| !one.is_at_any(at));
         is_copy.then(|| same_uuid(name, known, other))
     }
 

@@ -348,6 +348,21 @@ fn a_copy_of_a_machine_takes_no_part() {
     assert_eq!((announced, pool.registered()), (3, 3));
 }
 
+/// Docker and libvirt give their bridges the same address on every machine.
+#[test]
+fn a_copy_that_has_an_address_of_its_original_takes_no_part() {
+    let mut pool = formed(3, 84);
+    pool.kill(1);
+    pool.nodes[1].machine.add_local("172.17.0.1");
+    pool.start(1);
+    pool.settle();
+    let copy = pool.start_copy_with(1, "h9", &["172.17.0.1"]);
+    pool.until("the copy is found out or announced", |pool| {
+        !pool.parts(copy).store.holds().is_empty() || pool.registered() > 3
+    });
+    assert_eq!(pool.registered(), 3);
+}
+
 /// The service is out of reach when it looks who is there, and takes its announcement.
 #[test]
 fn a_copy_that_cannot_look_takes_no_part() {

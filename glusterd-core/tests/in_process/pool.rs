@@ -74,6 +74,11 @@ impl Pool {
 
     /// Starts a copy of a node's machine, files and all, at an address of its own; returns where it is.
     pub fn start_copy(&mut self, of: usize, name: &str) -> usize {
+        self.start_copy_with(of, name, &[])
+    }
+
+    /// The same for a copy that has further addresses.
+    pub fn start_copy_with(&mut self, of: usize, name: &str, shared: &[&str]) -> usize {
         let (client, work) = (self.nodes.len(), tempfile::tempdir().unwrap());
         let copied = std::process::Command::new("cp")
             .arg("-a")
@@ -83,6 +88,7 @@ impl Pool {
         assert!(copied.unwrap().success());
         let machine = Arc::new(FakeHost::new(client as u64 + 1000));
         machine.add_local(name);
+        shared.iter().for_each(|address| machine.add_local(address));
         let (name, service_faults) = (name.to_owned(), self.nodes[of].service_faults.clone());
         self.nodes.push(Node { name, machine, service_faults, client, work, life: None });
         self.start(client);
