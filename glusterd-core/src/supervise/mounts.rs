@@ -5,6 +5,7 @@
 
 use super::disk_reads::{DISK_TIMEOUT, disk_of, no_answer};
 use super::lost_disk::lost_disk;
+use super::process_memory::forget_path;
 use super::record::BrickKey;
 use super::supervisor::Supervisor;
 use super::volume_notes::{note_volume, noted_volume, remove_note};
@@ -257,6 +258,7 @@ impl Supervisor {
         driver.remove(&*self.host, mount).await?;
         remove_note(&*self.host, brick).await;
         let Some(folder) = folder else { return Ok(()) };
+        forget_path(&*self.host, &brick.path).await;
         for folder in [folder, folder.rfind('/').map_or("", |at| &folder[..at])] {
             // The last brick takes the snapshot's own folder with it.
             let _others_may_be_there = self.host.remove_empty_dir(folder).await;

@@ -20,10 +20,14 @@ fn top(host: &dyn Host) -> String {
     format!("{}/multiplexed", host.dirs().run)
 }
 
+fn path_folder(host: &dyn Host, path: &str) -> String {
+    format!("{}/paths/{}", top(host), strip_dash_path(path))
+}
+
 /// The folders, each with the value that the brick at `path` needs there.
 fn needs(host: &dyn Host, volume: &Volume, path: &str) -> [(String, String); 2] {
     [
-        (format!("{}/paths/{}", top(host), strip_dash_path(path)), volume.id.to_string()),
+        (path_folder(host, path), volume.id.to_string()),
         (format!("{}/listeners", top(host)), encryption_of(volume)),
     ]
 }
@@ -48,6 +52,13 @@ pub(super) async fn note(host: &dyn Host, volume: &Volume, path: &str, pid: i32)
 pub(super) async fn forget_brick(host: &dyn Host, path: &str) {
     if let Err(error) = host.unlink(&brick_note(host, path)).await {
         tracing::warn!(path, %error, "a brick that leaves its process is still noted there");
+    }
+}
+
+/// For the brick of a snapshot that is removed: no later one has its path, and a schedule of snapshots would fill the run directory.
+pub(super) async fn forget_path(host: &dyn Host, path: &str) {
+    if let Err(error) = host.remove_tree(&path_folder(host, path)).await {
+        tracing::warn!(path, %error, "the processes of a brick that is no more are still noted");
     }
 }
 

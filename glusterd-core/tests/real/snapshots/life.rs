@@ -183,6 +183,13 @@ fn a_snapshot_shows_the_files_of_all_bricks_that_could_share_a_process() {
     machine.must("snapshot activate s");
     mount(&machine, "snaps/s/v");
     machine.until("all files", SETTLE, |machine| machine.sh("ls /mnt/m | wc -l").out == "30\n");
+
+    // Nothing is left of a snapshot in the run directory, which is small.
+    must(&machine, "umount /mnt/m");
+    machine.must("snapshot delete s");
+    machine.until("no note of its bricks", SETTLE, |machine| {
+        !must(machine, "ls /run/gluster/multiplexed/paths").out.contains("snaps")
+    });
 }
 
 /// Taken by whoever leads, within a minute; a second one has to wait for the next hour. One that cannot be taken is
