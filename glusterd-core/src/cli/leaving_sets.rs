@@ -65,6 +65,7 @@ pub struct BrickListing<'b> {
     until: Instant,
     has_last_page: bool,
     has_gaps: bool,
+    has_failed: bool,
 }
 
 impl<'b> BrickListing<'b> {
@@ -75,12 +76,18 @@ impl<'b> BrickListing<'b> {
             until: Instant::now() + TIME_MAX,
             has_last_page: false,
             has_gaps: false,
+            has_failed: false,
         }
     }
 
     /// Whether all entries have been returned.
     pub fn is_whole(&self) -> bool {
         self.has_last_page && !self.has_gaps
+    }
+
+    /// Whether the brick's node has answered with an error.
+    pub fn has_failed(&self) -> bool {
+        self.has_failed
     }
 
     /// `None` after the last page, and where the rest cannot be listed, which is logged.
@@ -110,6 +117,7 @@ impl<'b> BrickListing<'b> {
             Err(error) if error.is_silence() => Err(unanswered(self.brick, &error, BY_FORCE)),
             Err(error) => {
                 warn(error.text());
+                self.has_failed = true;
                 Ok(None)
             }
         }

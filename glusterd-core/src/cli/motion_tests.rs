@@ -685,6 +685,21 @@ fn a_file_that_has_not_moved_is_found_behind_many_that_have() {
     assert!(text.contains("have not been moved") && text.contains("/f249"), "{text}");
 }
 
+#[test]
+fn a_set_that_cannot_be_read_does_not_leave_by_commit() {
+    let view = pool(Layout::DISTRIBUTE, 4, task(TaskKind::RemoveBrick, DefragStatus::Complete));
+    for is_mounted in [false, true] {
+        let failure = || NodeResponse::Refused { text: "Input/output error".into(), errno: 5 };
+        let nodes = ScriptedNodes::new(move |node, asked| match asked {
+            NodeRequest::GetBrickRoot(it) if !is_mounted && it.path == "/b0" => failure(),
+            NodeRequest::ListEntries(_) => failure(),
+            _ => respond(node, asked),
+        });
+        let (text, _) = commit_on(&nodes, &remove("2", &["h1:/b0"]), &view).unwrap_err();
+        assert!(text.starts_with("It is not known whether all files") && text.contains("h1:/b0"));
+    }
+}
+
 /// It may know that the copy which stays is empty.
 #[test]
 fn no_copy_leaves_while_one_that_runs_does_not_show_its_root() {

@@ -3,7 +3,7 @@
 //! Each node of a set moves its share of the files. One whose own brick is down when its process starts, as after a reboot without that disk,
 //! leaves its share out, and reports no failure. Seen on 11.1.
 
-use super::leaving_sets::{BrickListing, healed_copy, reachable};
+use super::leaving_sets::{BY_FORCE, BrickListing, healed_copy, reachable};
 use crate::host::BrickEntry;
 use crate::model::{Brick, Kind, Refusal, Volume};
 use crate::ops::{FindPresent, PlanContext};
@@ -13,36 +13,54 @@ use std::collections::BTreeSet;
 /// Files that are looked for at a time on the bricks that stay. Mostly the first ones tell.
 const LOOKED_FOR_MAX: usize = 100;
 
-/// `leaving`: positions of bricks. What is not listed in ten seconds passes, and so does a set of which no healed brick can be read.
+/// `leaving`: positions of bricks. What is not listed in ten seconds passes.
 ///
 /// # Errors
-/// A set has a file that no brick which stays has, or a node stops responding.
+/// A set has a file that no brick which stays has, or cannot be read, or a node stops responding.
 pub async fn refuse_unmoved_files(
     cx: &PlanContext<'_>,
     volume: &Volume,
     leaving: &[usize],
 ) -> Result<(), Refusal> {
     let sets: BTreeSet<usize> = leaving.iter().map(|at| at / volume.layout.leaf()).collect();
-    let look = async |set: usize| {
-        let set = reachable(cx, volume, set);
-        let listed = match volume.layout.kind {
-            // They do not blame each other by name. One of so many has each file that can be read.
-            Kind::Disperse => {
-                set.iter().copied().take(volume.layout.redundancy as usize + 1).collect()
-            }
-            _ => Vec::from_iter(healed_copy(cx, volume, &set).await?),
-        };
-        try_join_all(listed.into_iter().map(|brick| refuse_files_of(cx, volume, &set, brick))).await
-    };
-    try_join_all(sets.into_iter().map(look)).await.map(drop)
+    try_join_all(sets.into_iter().map(|set| refuse_files_of_set(cx, volume, set))).await.map(drop)
 }
 
-async fn refuse_files_of(
+async fn refuse_files_of_set(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    number: usize,
+) -> Result<(), Refusal> {
+    let set = reachable(cx, volume, number);
+    let (mut unlisted, mut needed) = match volume.layout.kind {
+        // They do not blame each other by name. One of so many has each file that can be read.
+        Kind::Disperse => (set.clone(), volume.layout.redundancy as usize + 1),
+        _ => (Vec::from_iter(healed_copy(cx, volume, &set).await?), 1),
+    };
+    while needed > 0 {
+        if unlisted.len() < needed {
+            return Err(unreadable(&volume.bricks[number * volume.layout.leaf()]));
+        }
+        let looks = unlisted.drain(..needed).map(|brick| refuse_files_of(cx, volume, &set, brick));
+        needed = try_join_all(looks).await?.iter().filter(|it| it.has_failed()).count();
+    }
+    Ok(())
+}
+
+fn unreadable(first: &Brick) -> Refusal {
+    Refusal::staged(format!(
+        "It is not known whether all files have been moved off the set of the brick {}: its disks cannot be read, or none of its copies is \
+         healed. Mount the disks and let them heal.{BY_FORCE}",
+        first.spec()
+    ))
+}
+
+async fn refuse_files_of<'b>(
     cx: &PlanContext<'_>,
     volume: &Volume,
     set: &[&Brick],
-    brick: &Brick,
-) -> Result<(), Refusal> {
+    brick: &'b Brick,
+) -> Result<BrickListing<'b>, Refusal> {
     let stays = |it: &&Brick| !it.decommissioned && cx.view.alive.contains(&it.node);
     let staying = Vec::from_iter(volume.bricks.iter().filter(stays));
     let mut listing = BrickListing::of(brick);
@@ -65,7 +83,7 @@ async fn refuse_files_of(
             }
         }
     }
-    Ok(())
+    Ok(listing)
 }
 
 /// For each brick that says so, the paths of the files that it has.
