@@ -103,7 +103,7 @@ impl EtcdCore {
     /// Runs a read-only transaction: all ranges at one revision.
     ///
     /// # Errors
-    /// `ClusterReplaced` for [`CallKind::Read`]; a [`CallKind::Local`] read of a server that lags behind
+    /// `ClusterReplaced`; a [`CallKind::Local`] read of a server that lags behind
     /// the namespace's creation gives `Unavailable`.
     pub async fn read(
         &self,
@@ -115,7 +115,7 @@ impl EtcdCore {
         let (succeeded, revision, responses) =
             take_apart(self.pool.txn(kind, deadline, &txn).await?)?;
         if !succeeded {
-            let replaced = kind == CallKind::Read;
+            let replaced = kind != CallKind::Local;
             let kind = if replaced { ErrorKind::ClusterReplaced } else { ErrorKind::Unavailable };
             return Err(kind.into());
         }

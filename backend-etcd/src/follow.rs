@@ -10,8 +10,8 @@ use crate::attempt::AttemptError;
 use crate::core::{EtcdCore, raw, revision};
 use crate::pool::{ANSWER_MAX, CallKind, EtcdChannel};
 use coord_api::{
-    Change, Entry, Error, ErrorKind, Hub, Key, LostReason, Prefix, ReadOpts, Result, Revision,
-    Space, SpaceWatch, Ticket,
+    Change, Entry, Error, ErrorKind, Hub, Key, LostReason, Prefix, Result, Revision, Space,
+    SpaceWatch, Ticket,
 };
 use etcd_client::proto::{PbEvent, PbWatchResponse};
 use etcd_client::{GetOptions, TxnOp, WatchOptions, WatchStream};
@@ -93,9 +93,7 @@ impl SpaceWatch for EtcdWatch {
 
 impl EtcdWatch {
     async fn snapshot(&mut self) -> Result<(BTreeMap<Key, Entry>, Revision)> {
-        let all = Prefix::all(&self.space);
-        let (snapshot, _) =
-            self.core.list_page(&all, None, usize::MAX, ReadOpts::linearizable()).await?;
+        let snapshot = self.core.snapshot(&self.space).await?;
         let entries = snapshot.entries.into_iter().map(|e| (e.key.clone(), e)).collect();
         self.junk.clear();
         Ok((entries, snapshot.revision))

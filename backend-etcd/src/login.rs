@@ -11,6 +11,8 @@ use std::time::Duration;
 
 /// For finding out which of a name's addresses answers.
 const CHOICE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Firewalls forget a connection that is idle, as the second one to a server mostly is.
+const KEEPALIVE: Duration = Duration::from_secs(30);
 
 #[derive(Clone)]
 pub(crate) struct EtcdLogin {
@@ -52,7 +54,9 @@ impl EtcdLogin {
 
     /// `name`: what the server's certificate has to name, if that is not the endpoint's host.
     fn read(&self, name: Option<&str>) -> Result<ConnectOptions> {
-        let mut options = ConnectOptions::new().with_connect_timeout(self.connect_timeout);
+        let mut options = ConnectOptions::new()
+            .with_connect_timeout(self.connect_timeout)
+            .with_tcp_keepalive(KEEPALIVE);
         if let Some(files) = self.url.tls()? {
             let mut tls = TlsOptions::new().ca_certificate(Certificate::from_pem(&files.ca));
             if let Some((certificate, key)) = &files.identity {

@@ -52,7 +52,7 @@ pub(crate) struct EtcdChannel {
     at: usize,
     /// Refused at once by a server that knows no leader.
     pub leading: Client,
-    /// For reads that a server may answer alone.
+    /// For reads that a server may answer alone, and for snapshots.
     pub local: Client,
     broken: watch::Sender<bool>,
     probe: AbortHandle,
@@ -66,6 +66,8 @@ pub(crate) enum CallKind {
     Read,
     /// A read that needs no quorum.
     Local,
+    /// A read that may take minutes on a narrow link. It goes over the second connection, where no probe waits behind it.
+    Snapshot,
     /// Repeated only when it certainly had no effect (X3).
     Write,
 }
@@ -218,7 +220,7 @@ impl ConnectionPool {
                 return Err((None, AttemptError::timeout().harmless()));
             }
         };
-        let client = if kind == CallKind::Local {
+        let client = if matches!(kind, CallKind::Local | CallKind::Snapshot) {
             connection.local.clone()
         } else {
             connection.leading.clone()

@@ -3,11 +3,11 @@
 //! The first page fixes the revision, the following ones ask for it. Compaction between two pages
 //! of one listing starts it anew, a few times.
 
-use crate::attempt::AttemptError;
 use crate::core::{EtcdCore, KeyValues, entry_of, raw};
-use crate::pool::{ANSWER_MAX, CallKind};
+use crate::pool::CallKind;
 use coord_api::{
-    Consistency, Entry, Error, ErrorKind, Key, Prefix, ReadOpts, Result, Revision, Snapshot,
+    Consistency, Entry, Error, ErrorKind, Key, Prefix, ReadOpts, Result, Revision,
+    SNAPSHOT_TIMEOUT, Snapshot, Space,
 };
 use etcd_client::{GetOptions, TxnOp};
 use tokio::time::Instant;
@@ -21,6 +21,16 @@ const PAGE: (usize, usize) = (16, 4096);
 const PAGE_BYTES: usize = 4 << 20;
 /// Listings begun anew because of compaction.
 const RESTARTS: usize = 4;
+
+/// What the pages of one listing have in common.
+struct Listing<'a> {
+    space: &'a Space,
+    /// The first key that is not listed.
+    end: Vec<u8>,
+    revision: Revision,
+    kind: CallKind,
+    deadline: Instant,
+}
 
 impl EtcdCore {
     pub async fn get_many(&self, keys: &[Key], opts: ReadOpts) -> Result<Snapshot> {
@@ -143,52 +153,69 @@ impl EtcdCore {
             return Ok((Snapshot { entries: Vec::new(), revision }, limit == 0 && start < end));
         }
         // One key more than asked for tells whether there are more.
-        let mut room = limit.saturating_add(1);
-        let page = FIRST_PAGE.min(room);
-        let first = GetOptions::new().with_range(end.clone()).with_limit(page as i64);
+        let room = limit.saturating_add(1);
+        let first =
+            GetOptions::new().with_range(end.clone()).with_limit(FIRST_PAGE.min(room) as i64);
         let (ranges, revision) =
             self.consistent(vec![(start, first)], consistency, deadline).await?;
-        let mut entries: Vec<Entry> = Vec::new();
-        let mut range = ranges.into_iter().next().unwrap_or_default();
-        let mut page = page;
+        let listing =
+            Listing { space: prefix.space(), end, revision, kind: CallKind::Read, deadline };
+        let first = ranges.into_iter().next().unwrap_or_default();
+        let mut entries = self.with_later_pages(&listing, first, room).await?;
+        let more = entries.len() > limit;
+        entries.truncate(limit);
+        Ok((Snapshot { entries, revision }, more))
+    }
+
+    /// A whole space as of now, for a watch. It is read for as long as the server answers its probe.
+    pub async fn snapshot(&self, space: &Space) -> Result<Snapshot> {
+        let deadline = self.deadline(None);
+        self.kind_of(space, deadline).await?;
+        let (_, revision) =
+            self.consistent(Vec::new(), Consistency::Linearizable, deadline).await?;
+        let (start, end) = self.layout.range(&Prefix::all(space));
+        let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
+        let listing = Listing { space, end, revision, kind: CallKind::Snapshot, deadline };
+        let first = self.page_at(&listing, start, FIRST_PAGE).await?;
+        let entries = self.with_later_pages(&listing, first, usize::MAX).await?;
+        Ok(Snapshot { entries, revision })
+    }
+
+    /// The entries of the first page and of those that follow it, `room` at most.
+    async fn with_later_pages(
+        &self,
+        listing: &Listing<'_>,
+        mut range: KeyValues,
+        mut room: usize,
+    ) -> Result<Vec<Entry>> {
+        let (mut entries, mut page) = (Vec::new(), FIRST_PAGE.min(room));
         loop {
             let full = range.len() >= page;
             let weight: usize = range.iter().map(|kv| kv.key.len() + kv.value.len() + 64).sum();
             let last = range.last().map(|kv| beyond(&kv.key));
             room = room.saturating_sub(range.len());
             let count = range.len();
-            entries.extend(range.into_iter().filter_map(|kv| self.entry(prefix.space(), kv)));
-            let (Some(next), true) = (last, full && room > 0) else { break };
+            entries.extend(range.into_iter().filter_map(|kv| self.entry(listing.space, kv)));
+            let (Some(next), true) = (last, full && room > 0) else { return Ok(entries) };
             page = (PAGE_BYTES / (weight / count).max(1)).clamp(PAGE.0, PAGE.1).min(room);
-            range = self.page_at(next, end.clone(), page, revision, deadline).await?;
+            range = self.page_at(listing, next, page).await?;
         }
-        let more = entries.len() > limit;
-        entries.truncate(limit);
-        Ok((Snapshot { entries, revision }, more))
     }
 
     /// A page as of an older revision, from whichever server.
     async fn page_at(
         &self,
+        listing: &Listing<'_>,
         start: Vec<u8>,
-        end: Vec<u8>,
         page: usize,
-        revision: Revision,
-        deadline: Instant,
     ) -> Result<KeyValues> {
         let options = GetOptions::new()
-            .with_range(end)
+            .with_range(listing.end.clone())
             .with_limit(page as i64)
-            .with_revision(raw(revision.0));
-        let answer = self
-            .pool
-            .call(CallKind::Read, deadline, |client| {
-                let (start, options) = (start.clone(), options.clone());
-                let mut kv = client.kv_client().max_decoding_message_size(ANSWER_MAX);
-                async move { kv.get(start, Some(options)).await.map_err(AttemptError::from) }
-            })
-            .await?;
-        Ok(answer.0.kvs)
+            .with_revision(raw(listing.revision.0));
+        let get = vec![to_op((start, options))];
+        let (ranges, _) = self.read(listing.kind, get, listing.deadline).await?;
+        Ok(ranges.into_iter().next().unwrap_or_default())
     }
 }
 

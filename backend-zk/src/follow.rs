@@ -18,8 +18,8 @@ use crate::conn::Conn;
 use crate::core::{ZkCore, ZkNode};
 use crate::revisions;
 use coord_api::{
-    Change, Entry, Error, ErrorKind, Hub, Key, LostReason, Result, Revision, Space, SpaceWatch,
-    Ticket,
+    Change, Entry, Error, ErrorKind, Hub, Key, LostReason, Result, Revision, SNAPSHOT_TIMEOUT,
+    Space, SpaceWatch, Ticket,
 };
 use futures_util::FutureExt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -73,10 +73,20 @@ async fn begin(
     core.kind_of(space, deadline).await?;
     // A write first: the state shown is then as new as any this handle has shown (W4, W7).
     let (conn, now) = core.client.barrier(deadline).await?;
-    let mut follower = ZkFollower::watch(core, conn, space, deadline).await?;
+    let mut follower = ZkFollower::watch(core, conn.clone(), space, deadline).await?;
     *old = None;
-    let (entries, revision) = follower.snapshot(core, space, deadline).await?;
+    let reading = follower.snapshot(core, space, Instant::now() + SNAPSHOT_TIMEOUT);
+    let (entries, revision) = while_connected(&conn, reading).await?;
     Ok((follower, entries, revision.max(now)))
+}
+
+/// For reads that may take minutes on a narrow link. The crate ends a connection on which no bytes arrive.
+async fn while_connected<T>(conn: &Conn, reading: impl Future<Output = Result<T>>) -> Result<T> {
+    tokio::select! {
+        biased;
+        read = reading => read,
+        _ = conn.disconnected() => Err(ErrorKind::Unavailable.into()),
+    }
 }
 
 impl ZkCore {
@@ -239,8 +249,9 @@ impl ZkFollower {
         hub: &Hub,
         proof: Option<(Option<Ticket>, Revision)>,
     ) -> Result<()> {
-        let deadline = core.deadline(None);
-        let (cut, revision) = self.cut(core, space, deadline, || hub.keys()).await?;
+        let conn = self.conn.clone();
+        let reading = self.cut(core, space, Instant::now() + SNAPSHOT_TIMEOUT, || hub.keys());
+        let (cut, revision) = while_connected(&conn, reading).await?;
         if self.lost {
             return Ok(());
         }

@@ -22,6 +22,10 @@ use tokio::sync::Notify;
 /// Between two attempts to begin a watch: the first pause, doubled up to the second.
 const BEGIN_PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
 
+/// How long the read of a whole space may take while the server is there. On a narrow link that is far longer than a request's time,
+/// and a read that is given up begins again from nothing.
+pub const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(900);
+
 /// A service's watch of one space, which shows it to the streams of a [`Hub`].
 pub trait SpaceWatch: Send {
     /// Begins the watch, and keeps the hub's copy current until it is lost, and why. `None`: no stream is

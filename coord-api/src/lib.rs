@@ -59,7 +59,7 @@ pub use feed::{Feed, FeedSignal, FeedStream, feed};
 #[cfg(feature = "tls")]
 pub use handshake::{connect_with_tls, tls_or};
 pub use heartbeat::{RequestTime, SessionService, SessionThread};
-pub use hub::{Hub, Hubs, SpaceWatch, Ticket, Wants};
+pub use hub::{Hub, Hubs, SNAPSHOT_TIMEOUT, SpaceWatch, Ticket, Wants};
 pub use late::late;
 pub use limits::Limits;
 pub use lookup::{

@@ -2,6 +2,7 @@
 
 use crate::consensus::peer_protocol::{
     AppendReply, PeerCallError, PeerRequest, PeerResponse, PeerTransport, TrafficClass,
+    transfer_timeout,
 };
 use crate::consensus::raft_types::{
     EntryForm, LogEntry, LogId, LogIdForm, MemberInfo, Types, Vote,
@@ -23,7 +24,7 @@ use std::future::Future;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// Time for another member to receive and write entries, beside a second for each megabyte.
+/// Time for another member to write entries that it has received.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 type RpcResult<T> = Result<T, RPCError<Types>>;
@@ -124,7 +125,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         // The Raft crate allows the time for a heartbeat's answer, in which a large entry would never get through a slow
         // network.
         let extra = if bytes == 0 { Duration::ZERO } else { REPLICATION_TIMEOUT };
-        let limit = answer_timeout(&option) + extra + Duration::from_micros(bytes as u64);
+        let limit = answer_timeout(&option) + extra + transfer_timeout(bytes);
         match self.call(request, limit).await? {
             PeerResponse::Append(reply) => Ok(match reply {
                 AppendReply::Success => AppendEntriesResponse::Success,
@@ -161,10 +162,11 @@ impl RaftNetworkV2<Types> for PeerClient {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let limit = option.hard_ttl() + transfer_timeout(snapshot.snapshot.len());
         let request = PeerRequest::Snapshot { vote: (&vote).into(), image: snapshot.snapshot };
         let reply = tokio::select! {
             closed = cancel => return Err(closed.into()),
-            reply = self.call(request, option.hard_ttl()) => reply?,
+            reply = self.call(request, limit) => reply?,
         };
         match reply {
             PeerResponse::Snapshot { vote } => Ok(SnapshotResponse::new(vote.into())),

@@ -11,6 +11,15 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::{Duration, Instant, SystemTime};
 
+/// Bytes in a second. Less than this looks like silence, since TLS delivers 16 KiB at a time.
+const RATE_MIN: u64 = 4000;
+
+/// How long so many bytes may be under way. A message that is given up is sent again from its beginning, so this allows for the
+/// narrowest link; a connection finds out by itself when nothing arrives any more.
+pub fn transfer_timeout(bytes: usize) -> Duration {
+    Duration::from_millis(bytes as u64 * 1000 / RATE_MIN)
+}
+
 /// Carries requests to other members, and their responses back.
 #[async_trait]
 pub trait PeerTransport: Send + Sync + fmt::Debug + 'static {

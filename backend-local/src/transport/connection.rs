@@ -11,6 +11,7 @@ use crate::transport::protocol::{
     ClientMessage, EventForm, MESSAGE_MAX, Purpose, ServerMessage, StoreRequest, StoreResponse,
     WINDOW, WatchForm,
 };
+use crate::transport::silence::LastHeard;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::io;
@@ -45,8 +46,7 @@ struct ConnectionCore {
     streams: Mutex<HashMap<u64, mpsc::Sender<Vec<EventForm>>>>,
     next: AtomicU64,
     status: watch::Sender<ClusterStatus>,
-    /// When something last arrived from the other end.
-    last_heard: Mutex<Instant>,
+    last_heard: LastHeard,
 }
 
 #[derive(Debug)]
@@ -114,7 +114,7 @@ impl StoreConnection {
             streams: Mutex::default(),
             next: AtomicU64::new(1),
             status: watch::Sender::default(),
-            last_heard: Mutex::new(Instant::now()),
+            last_heard: LastHeard::now(),
         });
         let mut status = inner.status.subscribe();
         tokio::spawn(inner.clone().run(
@@ -264,7 +264,7 @@ impl ConnectionCore {
         let ended = tokio::select! {
             read = self.read(reader) => read,
             written = self.write(writer, outbox, silence_timeout / 3) => written,
-            () = self.silence(silence_timeout) => Err(io::ErrorKind::TimedOut.into()),
+            () = self.last_heard.silence(silence_timeout) => Err(io::ErrorKind::TimedOut.into()),
             () = self.over.cancelled() => Ok(()),
         };
         if let Err(error) = ended {
@@ -275,23 +275,9 @@ impl ConnectionCore {
         self.streams.lock().clear();
     }
 
-    fn mark_alive(&self) {
-        *self.last_heard.lock() = Instant::now();
-    }
-
-    /// Completes when nothing has arrived for `timeout`.
-    async fn silence(&self, timeout: Duration) {
-        loop {
-            let end = *self.last_heard.lock() + timeout;
-            if end <= Instant::now() {
-                return;
-            }
-            tokio::time::sleep_until(end.into()).await;
-        }
-    }
-
     async fn read(&self, mut reader: MessageReader<Box<dyn ByteStream>>) -> io::Result<()> {
-        while let Some(message) = reader.message(MESSAGE_MAX, || self.mark_alive()).await? {
+        while let Some(message) = reader.message(MESSAGE_MAX, || self.last_heard.mark()).await? {
+            self.last_heard.mark();
             match postcard::from_bytes(&message).map_err(io::Error::other)? {
                 ServerMessage::Response { id, response } => {
                     if let Some(call) = self.calls.lock().remove(&id) {
@@ -338,7 +324,7 @@ impl ConnectionCore {
             if is_wanted {
                 let bytes = postcard::to_stdvec(&message).map_err(io::Error::other)?;
                 // An end that receives a long message is alive, too.
-                writer.message(bytes, || self.mark_alive()).await?;
+                writer.message(bytes, || self.last_heard.mark()).await?;
             }
         }
     }

@@ -1,10 +1,11 @@
-//! Messages on a stream, sent in frames: each frame of a long message shows that the other end is alive.
+//! Messages on a stream, sent in frames.
 //!
 //! A frame is its length (u32, big-endian) and that many bytes, at most [`FRAME_MAX`]. The first frame that is
 //! shorter ends the message. Memory is allocated for one frame at a time.
 
 use bytes::{Bytes, BytesMut};
 use futures_util::{SinkExt, StreamExt};
+use std::future::poll_fn;
 use std::io;
 use tokio::io::{AsyncRead, AsyncWrite, ReadHalf, WriteHalf};
 use tokio_util::codec::{FramedRead, FramedWrite, LengthDelimitedCodec};
@@ -27,7 +28,7 @@ pub fn split<S: AsyncRead + AsyncWrite>(stream: S) -> (MessageReader<S>, Message
 }
 
 impl<S: AsyncRead> MessageReader<S> {
-    /// The next message of at most `limit` bytes; `alive` is called after each frame. `None` when
+    /// The next message of at most `limit` bytes; `arriving` is called whenever bytes have come that do not end it. `None` when
     /// the other end closed between two messages.
     ///
     /// # Errors
@@ -35,15 +36,14 @@ impl<S: AsyncRead> MessageReader<S> {
     pub async fn message(
         &mut self,
         limit: usize,
-        mut alive: impl FnMut(),
+        mut arriving: impl FnMut(),
     ) -> io::Result<Option<Bytes>> {
         let mut message = BytesMut::new();
         let mut is_begun = false;
         loop {
-            let Some(frame) = self.0.next().await.transpose()? else {
+            let Some(frame) = self.frame(&mut arriving).await.transpose()? else {
                 return if is_begun { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(None) };
             };
-            alive();
             if message.len() + frame.len() > limit {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "a message too long"));
             }
@@ -56,7 +56,21 @@ impl<S: AsyncRead> MessageReader<S> {
             if is_last {
                 return Ok(Some(message.freeze()));
             }
+            arriving();
         }
+    }
+
+    /// On a narrow link one frame takes longer than a connection may be silent.
+    async fn frame(&mut self, arriving: &mut impl FnMut()) -> Option<io::Result<BytesMut>> {
+        poll_fn(|context| {
+            let buffered = self.0.read_buffer().len();
+            let polled = self.0.poll_next_unpin(context);
+            if polled.is_pending() && self.0.read_buffer().len() != buffered {
+                arriving();
+            }
+            polled
+        })
+        .await
     }
 }
 
@@ -96,14 +110,15 @@ mod tests {
         let ((_, mut writer), (mut reader, _)) = (split(near), split(far));
         for length in [0, 1, FRAME_MAX - 1, FRAME_MAX, FRAME_MAX + 1, 3 * FRAME_MAX] {
             let body = Bytes::from(vec![7; length]);
-            let mut frames = 0;
+            let mut is_in_parts = false;
             let writing = async {
                 writer.message(body.clone(), || ()).await.unwrap();
                 writer.flush().await.unwrap();
             };
-            let ((), read) = tokio::join!(writing, reader.message(4 * FRAME_MAX, || frames += 1));
+            let ((), read) =
+                tokio::join!(writing, reader.message(4 * FRAME_MAX, || is_in_parts = true));
             assert_eq!(read.unwrap().unwrap(), body);
-            assert_eq!(frames, length / FRAME_MAX + 1);
+            assert_eq!(is_in_parts, length > 1 << 16, "{length}");
         }
         drop(writer);
     }

@@ -17,6 +17,7 @@ pub mod peer_pool;
 pub mod protocol;
 mod server_connection;
 pub mod shared_port;
+mod silence;
 
 pub use connection::StoreConnection;
 pub use dial::DialError;

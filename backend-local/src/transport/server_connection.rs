@@ -4,7 +4,7 @@
 //! window. Further calls are refused as `Overloaded`; a violation of the protocol ends the connection.
 
 use crate::consensus::node::RaftNode;
-use crate::consensus::peer_protocol::{ErrorForm, ErrorKindForm};
+use crate::consensus::peer_protocol::{ErrorForm, ErrorKindForm, transfer_timeout};
 use crate::handle::MasterAccess;
 use crate::transport::admission::{ListenerIdentity, is_secret, touches_secrets};
 use crate::transport::credentials::CallerIdentity;
@@ -16,6 +16,7 @@ use crate::transport::protocol::{
     ClientMessage, EventForm, Hello, MESSAGE_MAX, Purpose, REQUEST_MAX, ServerMessage,
     StoreRequest, StoreResponse, WINDOW, WatchForm,
 };
+use crate::transport::silence::LastHeard;
 use coord_api::{OpenOpts, Prefix, Revision, WatchOpts};
 use replicated_state::StoreHandle;
 use replicated_state::local_watch::{LocalWatch, weight};
@@ -35,8 +36,10 @@ const CALL_BYTES_MAX: usize = 32 << 20;
 const STREAMS_MAX: usize = 4096;
 /// A connection on which nothing arrives for so long is closed; clients ping far more often.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long sending may take, beside a second for each megabyte.
-const SEND_TIMEOUT: Duration = Duration::from_secs(30);
+/// A caller's pings wait behind its long message, so it gets a pong this often while the message arrives.
+const PONG_PAUSE: Duration = Duration::from_millis(250);
+/// How long it may take to send what is buffered, which is a frame at most beside the message itself.
+const SEND_TIMEOUT: Duration = Duration::from_secs(90);
 /// About how many bytes of events, and how many events, are sent in one message.
 const BATCH_BYTES: usize = 256 << 10;
 const BATCH_EVENTS: usize = 512;
@@ -59,8 +62,10 @@ pub async fn serve(
     let peer = Arc::new(ConnectedPeer { node, identity, hello, caller, out, call_bytes });
     let serving =
         ServerConnection { peer: peer.clone(), tasks: JoinSet::new(), streams: HashMap::new() };
+    let last_heard = LastHeard::now();
     let ended = tokio::select! {
-        read = serving.read(reader) => read,
+        read = serving.read(reader, &last_heard) => read,
+        () = last_heard.silence(SILENCE_TIMEOUT) => Err(io::ErrorKind::TimedOut.into()),
         written = write(writer, queue) => written,
         () = peer.send_status() => Ok(()),
         () = peer.removed() => Err(io::Error::other("the caller is no member any more")),
@@ -89,9 +94,9 @@ async fn write(
     }
 }
 
-/// Gives up a caller that receives less than a megabyte each second.
+/// Gives up a caller that receives too slowly.
 async fn in_time<T>(bytes: usize, writing: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    let limit = SEND_TIMEOUT + Duration::from_micros(bytes as u64);
+    let limit = SEND_TIMEOUT + transfer_timeout(bytes);
     tokio::time::timeout(limit, writing).await.map_err(|_| io::ErrorKind::TimedOut)?
 }
 
@@ -115,14 +120,24 @@ struct ServerConnection {
 }
 
 impl ServerConnection {
-    async fn read(mut self, mut reader: MessageReader<Box<dyn ByteStream>>) -> io::Result<()> {
+    async fn read(
+        mut self,
+        mut reader: MessageReader<Box<dyn ByteStream>>,
+        last_heard: &LastHeard,
+    ) -> io::Result<()> {
         let is_master = self.peer.hello.purpose == Purpose::Raft;
         let limit = if is_master { MESSAGE_MAX } else { REQUEST_MAX };
         loop {
-            let message = tokio::time::timeout(SILENCE_TIMEOUT, reader.message(limit, || ())).await;
-            let Some(message) = message.map_err(|_| io::ErrorKind::TimedOut)?? else {
-                return Ok(());
+            let mut next_pong = Instant::now() + PONG_PAUSE;
+            let arriving = || {
+                last_heard.mark();
+                if Instant::now() >= next_pong {
+                    next_pong = Instant::now() + PONG_PAUSE;
+                    self.peer.pong();
+                }
             };
+            let Some(message) = reader.message(limit, arriving).await? else { return Ok(()) };
+            last_heard.mark();
             while self.tasks.try_join_next().is_some() {}
             match postcard::from_bytes(&message).map_err(io::Error::other)? {
                 ClientMessage::Call { id, request } => self.call(id, request, message.len()).await,
@@ -140,7 +155,7 @@ impl ServerConnection {
                         task.abort();
                     }
                 }
-                ClientMessage::Ping => self.peer.send(ServerMessage::Pong).await,
+                ClientMessage::Ping => self.peer.pong(),
             }
         }
     }
@@ -225,6 +240,11 @@ impl ConnectedPeer {
     async fn send(&self, message: ServerMessage) {
         // An error means that the connection is ending.
         self.out.send(message).await.ok();
+    }
+
+    fn pong(&self) {
+        // The messages of a full queue show as well that this end is alive.
+        self.out.try_send(ServerMessage::Pong).ok();
     }
 
     /// Waits until a stream can begin: this member has the revisions that the client has seen, and knows the space

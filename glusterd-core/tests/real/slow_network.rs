@@ -1,4 +1,4 @@
-//! Links between distant sites, and a name service that answers late.
+//! Links between distant sites, narrow ones, and a name service that answers late.
 
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::must;
@@ -38,6 +38,66 @@ fn a_leader_behind_a_congested_link_is_replaced() {
     field.until("another one leads", SETTLE, |field| leader(field) != slow);
     await_change(&field, others[0], "near");
     writer.end(&field.client);
+}
+
+const NARROW_KILOBITS: u32 = 512;
+
+/// A pool whose records take a quarter of a minute through a narrow link, without the daemon of the node `away`.
+fn grow(field: &Field) {
+    let done = field.node(1).sh(
+        "set -e; for n in {1..40}; do
+           gluster --mode=script volume create v$n node1:/srv/b/v$n force
+           gluster --mode=script volume set v$n $(for key in {1..24}; do echo user.$key $(printf %01000d $key); done)
+         done; gluster --mode=script volume create last node1:/srv/b/last force",
+    );
+    assert_eq!(done.exit, 0, "{done:?}");
+}
+
+fn await_caught_up(field: &Field, node: usize) {
+    let set = "volume set last user.mark here";
+    field.until(set, SETTLE, |field| field.gluster(node, set).exit == 0);
+    assert_eq!(field.must(node, "volume list").lines().count(), 41);
+    field.until("it is connected", SETTLE, |field| field.connected(1) == field.all().count() - 1);
+}
+
+/// The last node comes back.
+fn check_node_catches_up_behind_a_narrow_link(backend: Backend, nodes: usize) {
+    let field = Field::pool(Plan::of(backend, nodes), nodes);
+    field.kill(nodes);
+    grow(&field);
+    field.narrow(nodes, NARROW_KILOBITS);
+    field.start(nodes);
+    await_caught_up(&field, nodes);
+}
+
+#[test]
+fn a_master_catches_up_behind_a_narrow_link() {
+    check_node_catches_up_behind_a_narrow_link(Backend::Local, 3);
+}
+
+#[test]
+fn a_client_catches_up_behind_a_narrow_link() {
+    check_node_catches_up_behind_a_narrow_link(Backend::Local, 4);
+}
+
+#[test]
+fn a_node_catches_up_with_etcd_behind_a_narrow_link() {
+    check_node_catches_up_behind_a_narrow_link(Backend::Etcd, 2);
+}
+
+#[test]
+fn a_node_catches_up_with_zookeeper_behind_a_narrow_link() {
+    check_node_catches_up_behind_a_narrow_link(Backend::ZooKeeper, 2);
+}
+
+#[test]
+fn a_node_joins_behind_a_narrow_link() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 2);
+    grow(&field);
+    field.narrow(3, NARROW_KILOBITS);
+    field.must(1, "peer probe node3");
+    await_caught_up(&field, 3);
+    field.await_masters();
 }
 
 /// Answers from the machine's former file of hosts, each question after `sys.argv[1]` seconds.

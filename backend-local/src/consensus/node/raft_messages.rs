@@ -10,12 +10,9 @@ use crate::consensus::raft_types::{
     EntryForm, LeaderId, LogId, LogIdForm, MemberInfo, Vote, VoteForm,
 };
 use crate::consensus::voting_note::MemberReport;
+use coord_api::SNAPSHOT_TIMEOUT;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::io;
-use std::time::Duration;
-
-/// How long a follower may take to send some entries, or its snapshot.
-const ENTRIES_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl RaftNode {
     /// Serves a message of another member's Raft core.
@@ -131,7 +128,7 @@ impl RaftNode {
             let prev = last().as_ref().map(LogIdForm::from);
             let ask = PeerRequest::EntriesAfter { after: prev };
             let given =
-                self.transport.call(id, member, TrafficClass::Reports, ask, ENTRIES_TIMEOUT).await;
+                self.transport.call(id, member, TrafficClass::Reports, ask, SNAPSHOT_TIMEOUT).await;
             let request = match given.map_err(io::Error::other)? {
                 PeerResponse::Entries(entries) if entries.is_empty() => break,
                 PeerResponse::Entries(entries) => {

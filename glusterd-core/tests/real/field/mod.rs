@@ -222,6 +222,11 @@ impl Field {
         self.wires.drop_large_packets(node, is_on);
     }
 
+    /// From now on the node receives no more than so many kilobits a second.
+    pub fn narrow(&self, node: usize, kilobits: u32) {
+        self.wires.narrow(node, kilobits);
+    }
+
     /// Runs a program in Python on the router, which sees every packet; returns once it runs.
     pub fn record(&self, program: &str) -> Child {
         self.wires.record(program)

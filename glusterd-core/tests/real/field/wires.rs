@@ -131,6 +131,14 @@ impl Wires {
         assert_eq!(done.exit, 0, "{done:?}");
     }
 
+    /// What is sent to the machine passes a link of so many kilobits a second, whose queue holds a fifth of a second.
+    pub fn narrow(&self, number: usize, kilobits: u32) {
+        let done = self.router.sh(&format!(
+            "tc qdisc replace dev w{number} root tbf rate {kilobits}kbit burst 4k latency 200ms"
+        ));
+        assert_eq!(done.exit, 0, "{done:?}");
+    }
+
     pub fn record(&self, program: &str) -> Child {
         let running = self.router.spawn(&format!("python3 - <<'E'\n{program}\nE"));
         let there = "test -e /run/packets";
