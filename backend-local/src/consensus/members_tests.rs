@@ -28,6 +28,8 @@ const SOON: Duration = Duration::from_secs(20);
 struct Switchboard {
     nodes: Mutex<HashMap<u64, Weak<RaftNode>>>,
     cut_off: Mutex<HashSet<u64>>,
+    /// How long lost entries are under way.
+    recovery_delay: Mutex<Duration>,
 }
 
 #[derive(Debug)]
@@ -56,6 +58,10 @@ impl PeerTransport for CuttableTransport {
             tokio::time::sleep(Duration::from_millis(5)).await;
             return Err(PeerCallError::NotSent("no way there".into()));
         };
+        if matches!(request, PeerRequest::EntriesAfter { .. }) {
+            let delay = *self.board.recovery_delay.lock();
+            tokio::time::sleep(delay).await;
+        }
         let bytes = postcard::to_stdvec(&request).expect("every request can be written");
         let request = postcard::from_bytes(&bytes).expect("and read");
         let served = tokio::time::timeout(timeout, node.serve(request)).await;
@@ -349,6 +355,35 @@ async fn all_restart_and_shrink_to_one() {
     assert!(cluster.nodes[leader].is_alone());
     put(&c, "a", "2").await;
     assert_eq!(c.info().members.len(), 1);
+    cluster.stop().await;
+}
+
+/// A snapshot of the disk keeps the very files, so only the follower's report tells that the folder is old.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sole_voter_that_was_set_back_waits_for_entries_that_come_slowly() {
+    let mut cluster = TestCluster::start(1).await;
+    let follower = cluster.open_member(1, Some(cluster.nodes[0].identity.cluster_id())).await;
+    let member = MemberInfo { name: "m1".into(), address: String::new() };
+    cluster.nodes[0].admit_member(follower.identity.node, member, false).await.unwrap();
+    cluster.nodes[0].forget_boot();
+    cluster.stop().await;
+    let (folder, saved) = (cluster.config(0, None).dir, cluster.dir.path().join("saved"));
+    std::fs::rename(&folder, &saved).unwrap();
+    let copied = std::process::Command::new("cp").arg("-a").args([&saved, &folder]).status();
+    assert!(copied.unwrap().success());
+    cluster.nodes = vec![cluster.open_member(0, None).await, follower.clone()];
+    put(&cluster.handle(0), "a", "later").await;
+    assert!(value(&cluster.handle(1), "a", ReadOpts::linearizable()).await.is_some());
+
+    cluster.nodes.remove(0).shut_down().await;
+    std::fs::remove_dir_all(&folder).unwrap();
+    std::fs::rename(&saved, &folder).unwrap();
+    *cluster.board.recovery_delay.lock() = Duration::from_secs(3);
+    cluster.nodes = vec![cluster.open_member(0, None).await, follower];
+    let mut health = cluster.nodes[0].health();
+    tokio::time::timeout(SOON, health.wait_for(|it| *it == Health::Ok)).await.unwrap().unwrap();
+    let found = value(&cluster.handle(0), "a", ReadOpts::linearizable()).await;
+    assert_eq!(found.as_deref(), Some("later"));
     cluster.stop().await;
 }
 

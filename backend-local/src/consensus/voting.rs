@@ -211,6 +211,17 @@ impl Voting {
         state.note.copied || state.report_timeout == REPORT_TIMEOUT_AT_BOOT
     }
 
+    /// Takes the folder for a copy, since another member has later entries. Returns whether the note has to be written.
+    pub fn distrust_folder(&self) -> bool {
+        !std::mem::replace(&mut self.state.lock().note.copied, true)
+    }
+
+    /// The next start finds that the machine has booted.
+    #[cfg(test)]
+    pub fn forget_boot(&self) {
+        self.state.lock().note.boot = "an earlier one".into();
+    }
+
     /// Takes the folder for complete. Returns whether the note has to be written.
     pub fn trust_folder(&self) -> bool {
         std::mem::take(&mut self.state.lock().note.copied)

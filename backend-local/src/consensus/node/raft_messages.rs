@@ -121,6 +121,10 @@ impl RaftNode {
         if end <= begin {
             return Ok(());
         }
+        // From here on this member waits for the entries, however long they take.
+        if self.voting.distrust_folder() {
+            self.write_note().await;
+        }
         let term = self.own_vote().term.max(report.vote.map_or(0, |vote| vote.term)) + 1;
         let vote = Vote { leader_id: LeaderId { term, node_id: id }, committed: true };
         let vote = VoteForm::from(&vote);

@@ -34,6 +34,11 @@ impl RaftNode {
         self.lead_now().await
     }
 
+    #[cfg(test)]
+    pub fn forget_boot(&self) {
+        self.voting.forget_boot();
+    }
+
     async fn has_recovered(&self, followers: &[(u64, MemberInfo)]) -> bool {
         match self.recover_lost_entries(followers).await {
             Ok(answered) => answered,
