@@ -17,6 +17,30 @@ pub fn reachable<'v>(cx: &PlanContext<'_>, volume: &'v Volume, set: usize) -> Ve
     bricks.iter().filter(|brick| cx.view.alive.contains(&brick.node)).collect()
 }
 
+/// Those of the bricks whose disks are mounted.
+///
+/// # Errors
+/// The node of one does not respond.
+pub async fn mounted<'v>(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    bricks: &[&'v Brick],
+) -> Result<Vec<&'v Brick>, Refusal> {
+    let look =
+        |it: &&Brick| (it.node, GetBrickRoot { path: it.path.clone(), volume_id: volume.id.0 });
+    let mut found = Vec::new();
+    for (brick, (_, root)) in
+        bricks.iter().zip(cx.ask_each(bricks.iter().map(look).collect()).await)
+    {
+        match root {
+            Err(error) if error.is_silence() => return Err(unanswered(brick, &error, BY_FORCE)),
+            Err(NodeError::Refused { .. }) => {}
+            _ => found.push(*brick),
+        }
+    }
+    Ok(found)
+}
+
 /// The first brick of a set whose disk is mounted, and that no other one blames. `None`, which is logged: there is no such.
 ///
 /// # Errors
@@ -26,8 +50,21 @@ pub async fn healed_copy<'v>(
     volume: &Volume,
     set: &[&'v Brick],
 ) -> Result<Option<&'v Brick>, Refusal> {
+    healed_copy_among(cx, volume, set, set).await
+}
+
+/// The same, of some of the set's bricks.
+///
+/// # Errors
+/// As [`healed_copy`].
+pub async fn healed_copy_among<'v>(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    set: &[&Brick],
+    candidates: &[&'v Brick],
+) -> Result<Option<&'v Brick>, Refusal> {
     let mut none_found = Ok(None);
-    for brick in set {
+    for brick in candidates {
         match cx
             .ask(brick.node, GetBrickRoot { path: brick.path.clone(), volume_id: volume.id.0 })
             .await

@@ -700,6 +700,34 @@ fn a_set_that_cannot_be_read_does_not_leave_by_commit() {
     }
 }
 
+#[test]
+fn other_bricks_of_a_leaving_set_stand_in_for_one_that_cannot_be_read() {
+    let commit = |layout, unmounted: &'static [&str], unlisted: &'static [&str]| {
+        let failure = || NodeResponse::Refused { text: "Input/output error".into(), errno: 5 };
+        let nodes = ScriptedNodes::new(move |node, asked| match asked {
+            NodeRequest::GetBrickRoot(it) if unmounted.contains(&&*it.path) => failure(),
+            NodeRequest::ListEntries(it) if unlisted.contains(&&*it.path) => failure(),
+            _ => respond(node, asked),
+        });
+        let leaving = ["h1:/b0", "h2:/b1", "h1:/b2"];
+        let view = pool(layout, 6, |volume| {
+            task(TaskKind::RemoveBrick, DefragStatus::Complete)(volume);
+            volume.bricks[..3].iter_mut().for_each(|it| it.decommissioned = true);
+            volume.task.as_mut().unwrap().bricks = leaving.map(Into::into).into();
+        });
+        let refusal = commit_on(&nodes, &remove("2", &leaving), &view).err();
+        refusal
+            .inspect(|(text, _)| assert!(text.starts_with("It is not known"), "{text}"))
+            .is_none()
+    };
+    assert!(commit(replicated(3), &["/b0"], &["/b1"]));
+    assert!(!commit(replicated(3), &["/b0"], &["/b1", "/b2"]));
+    let dispersed =
+        Layout { kind: Kind::Disperse, disperse: 3, redundancy: 1, ..Layout::DISTRIBUTE };
+    assert!(commit(dispersed, &["/b0"], &[]) && commit(dispersed, &[], &["/b1"]));
+    assert!(!commit(dispersed, &["/b0", "/b1"], &[]) && !commit(dispersed, &["/b0"], &["/b2"]));
+}
+
 /// It may know that the copy which stays is empty.
 #[test]
 fn no_copy_leaves_while_one_that_runs_does_not_show_its_root() {

@@ -3,7 +3,7 @@
 //! Each node of a set moves its share of the files. One whose own brick is down when its process starts, as after a reboot without that disk,
 //! leaves its share out, and reports no failure. Seen on 11.1.
 
-use super::leaving_sets::{BY_FORCE, BrickListing, healed_copy, reachable};
+use super::leaving_sets::{BY_FORCE, BrickListing, healed_copy_among, mounted, reachable};
 use crate::host::BrickEntry;
 use crate::model::{Brick, Kind, Refusal, Volume};
 use crate::ops::{FindPresent, PlanContext};
@@ -32,19 +32,41 @@ async fn refuse_files_of_set(
     number: usize,
 ) -> Result<(), Refusal> {
     let set = reachable(cx, volume, number);
-    let (mut unlisted, mut needed) = match volume.layout.kind {
-        // They do not blame each other by name. One of so many has each file that can be read.
-        Kind::Disperse => (set.clone(), volume.layout.redundancy as usize + 1),
-        _ => (Vec::from_iter(healed_copy(cx, volume, &set).await?), 1),
+    let is_read = match volume.layout.kind {
+        Kind::Disperse => refuse_fragments(cx, volume, &mounted(cx, volume, &set).await?).await?,
+        _ => refuse_copies(cx, volume, &set).await?,
     };
-    while needed > 0 {
-        if unlisted.len() < needed {
-            return Err(unreadable(&volume.bricks[number * volume.layout.leaf()]));
+    is_read.then_some(()).ok_or_else(|| unreadable(&volume.bricks[number * volume.layout.leaf()]))
+}
+
+/// Returns whether a healed brick could be listed.
+async fn refuse_copies(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    set: &[&Brick],
+) -> Result<bool, Refusal> {
+    let mut unlisted = set.to_vec();
+    while let Some(brick) = healed_copy_among(cx, volume, set, &unlisted).await? {
+        if !refuse_files_of(cx, volume, set, brick).await?.has_failed() {
+            return Ok(true);
         }
-        let looks = unlisted.drain(..needed).map(|brick| refuse_files_of(cx, volume, &set, brick));
+        unlisted.retain(|it| it.path != brick.path || it.node != brick.node);
+    }
+    Ok(false)
+}
+
+/// Returns whether enough bricks could be listed. They do not blame each other by name; one of `redundancy + 1` has each file that can be read.
+async fn refuse_fragments(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    set: &[&Brick],
+) -> Result<bool, Refusal> {
+    let (mut unlisted, mut needed) = (set.to_vec(), volume.layout.redundancy as usize + 1);
+    while (1..=unlisted.len()).contains(&needed) {
+        let looks = unlisted.drain(..needed).map(|brick| refuse_files_of(cx, volume, set, brick));
         needed = try_join_all(looks).await?.iter().filter(|it| it.has_failed()).count();
     }
-    Ok(())
+    Ok(needed == 0)
 }
 
 fn unreadable(first: &Brick) -> Refusal {

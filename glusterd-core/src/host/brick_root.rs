@@ -45,6 +45,8 @@ pub struct BrickRoot {
 }
 
 pub(super) fn read(path: &str, volume_id: Uuid) -> io::Result<BrickRoot> {
+    // The slash follows a link in the place of the root, as the brick's process does.
+    let path = &format!("{path}/");
     let folder = open_marked(path, volume_id)?;
     let blamed = match blamed_by_file(path, &mut vec![0; VALUE_BYTES_MAX]) {
         Err(error) if Errno::from_io_error(&error) == Some(Errno::TOOBIG) => {
@@ -200,5 +202,6 @@ mod tests {
         assert!(former.extended.keys().eq(["user.former"]), "{former:?}");
         assert_eq!(replace(&brick, id, &former).unwrap(), wanted);
         assert_eq!(read(&brick, id).unwrap().attributes, former);
+        assert_eq!(read(&link, id).unwrap().attributes, former);
     }
 }
