@@ -44,11 +44,6 @@ impl DaemonParts {
         self.report_health();
         tokio::spawn(self.local.departures.clone().watch(self.store.subscribe()));
         tokio::spawn(self.mailbox.clone().run(self.local.clone()));
-        let (machine, bound) = (host.clone(), self.local.bind_address.clone());
-        let here = move || match bound.as_deref().and_then(|bound| bound.parse().ok()) {
-            Some(bound) => vec![bound],
-            None => machine.own_addresses().unwrap_or_default(),
-        };
         tokio::spawn(membership::tell_of_peers(self.store.clone(), host.clone()));
         let member_client = self.local.member_client.clone();
         tokio::spawn(membership::confirm_stock_members(
@@ -62,7 +57,8 @@ impl DaemonParts {
             self.members.clone(),
             self.local.own_store.is_some(),
         ));
-        tokio::spawn(membership::warn_of_clones(self.store.clone(), here, ttl));
+        let bound = self.local.bind_address.clone();
+        tokio::spawn(membership::warn_of_clones(self.store.clone(), host.clone(), bound, ttl));
         let announced = self.announced.clone();
         let (engine, announced_too) = (self.engine.clone(), self.announced.subscribe());
         tokio::spawn(lead_upkeep(engine, self.local.clone(), self.dumps.clone(), announced_too));

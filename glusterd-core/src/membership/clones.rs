@@ -1,6 +1,7 @@
 //! Machines that were copied, and have one uuid between them.
 
-use super::registry::{Registered, announcements, machines, registered_as};
+use super::registry::{Registered, addresses, announcements, machines, registered_as};
+use crate::host::Host;
 use crate::model::NodeId;
 use crate::store::Store;
 use crate::store::keys::REGISTRY;
@@ -62,7 +63,13 @@ pub fn advice(at: &[IpAddr]) -> String {
 
 /// Says in the log, on each of them, that another machine runs with this node's uuid. `ttl`: of an
 /// announcement whose daemon has gone.
-pub async fn warn_of_clones(store: Arc<Store>, here: impl Fn() -> Vec<IpAddr>, ttl: Duration) {
+pub async fn warn_of_clones(
+    store: Arc<Store>,
+    host: Arc<dyn Host>,
+    bind_address: Option<String>,
+    ttl: Duration,
+) {
+    let here = || addresses(&*host, bind_address.as_deref());
     loop {
         let node = store.membership().borrow().node;
         let prefix = Prefix::new(&REGISTRY, &node.to_string()).expect("a uuid");
@@ -70,12 +77,14 @@ pub async fn warn_of_clones(store: Arc<Store>, here: impl Fn() -> Vec<IpAddr>, t
         let mut told = Vec::new();
         while events.next().await.is_some() && store.membership().borrow().node == node {
             // An announcement of this daemon's own, from before its address changed, has ended by then.
-            let known = elsewhere(store.coordinator(), node, &here()).await.unwrap_or_default();
+            let known =
+                elsewhere(store.coordinator(), node, &here().await).await.unwrap_or_default();
             if known.is_empty() || known == told {
                 continue;
             }
             tokio::time::sleep(ttl * 2).await;
-            let still = elsewhere(store.coordinator(), node, &here()).await.unwrap_or_default();
+            let still =
+                elsewhere(store.coordinator(), node, &here().await).await.unwrap_or_default();
             if still == known {
                 tracing::error!(%node, "{}", advice(&still));
                 told = known;

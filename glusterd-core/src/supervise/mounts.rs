@@ -257,8 +257,8 @@ impl Supervisor {
         }
         driver.remove(&*self.host, mount).await?;
         remove_note(&*self.host, brick).await;
-        let Some(folder) = folder else { return Ok(()) };
         forget_path(&*self.host, &brick.path).await;
+        let Some(folder) = folder else { return Ok(()) };
         for folder in [folder, folder.rfind('/').map_or("", |at| &folder[..at])] {
             // The last brick takes the snapshot's own folder with it.
             let _others_may_be_there = self.host.remove_empty_dir(folder).await;

@@ -57,6 +57,7 @@ pub(super) async fn forget_brick(host: &dyn Host, path: &str) {
 
 /// For the brick of a snapshot that is removed: no later one has its path, and a schedule of snapshots would fill the run directory.
 pub(super) async fn forget_path(host: &dyn Host, path: &str) {
+    forget_brick(host, path).await;
     if let Err(error) = host.remove_tree(&path_folder(host, path)).await {
         tracing::warn!(path, %error, "the processes of a brick that is no more are still noted");
     }
