@@ -51,8 +51,9 @@ type ProofResult = (Revision, usize, bool);
 
 impl SpaceWatch for EtcdWatch {
     async fn run(&mut self) -> Result<Option<LostReason>> {
-        let connection = self.core.pool.connection().await.map_err(AttemptError::of_read)?;
         let (entries, start) = self.snapshot().await?;
+        // Only now, since the snapshot may have moved on to another server.
+        let connection = self.core.pool.connection().await.map_err(AttemptError::of_read)?;
         let mut stream = self.open(&connection, start).await?;
         self.core.seen.raise(start);
         self.hub.reset(entries, start);
@@ -77,6 +78,7 @@ impl SpaceWatch for EtcdWatch {
             };
             match message {
                 Ok(Some(message)) => {
+                    connection.note_answer();
                     if let Some(reason) = self.take(&mut watch, message.0)? {
                         return Ok(Some(reason));
                     }

@@ -239,7 +239,7 @@ impl ConnectionPool {
             () = sleep_until(until) => Err(AttemptError::timeout()),
         };
         if result.is_ok() && kind != CallKind::Local {
-            connection.last_answer.again();
+            connection.note_answer();
         }
         result.map_err(|fault| (Some(connection), fault))
     }
@@ -369,6 +369,11 @@ impl EtcdChannel {
     pub async fn broken(&self) {
         // An error is a dropped sender, which `self` holds.
         let _ = self.broken.subscribe().wait_for(|broken| *broken).await;
+    }
+
+    /// The server is there, even if the probe's own answer waits behind others.
+    pub fn note_answer(&self) {
+        self.last_answer.again();
     }
 
     pub fn is_broken(&self) -> bool {

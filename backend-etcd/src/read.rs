@@ -10,6 +10,7 @@ use coord_api::{
     SNAPSHOT_TIMEOUT, Snapshot, Space,
 };
 use etcd_client::{GetOptions, TxnOp};
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// Keys of one transaction; etcd allows 128 operations.
@@ -19,6 +20,8 @@ const FIRST_PAGE: usize = 128;
 const PAGE: (usize, usize) = (16, 4096);
 /// Bytes a page should have.
 const PAGE_BYTES: usize = 4 << 20;
+/// What has come of a late page is lost, so its next limit is much longer.
+const LIMIT_GROWTH: u32 = 8;
 /// Listings begun anew because of compaction.
 const RESTARTS: usize = 4;
 
@@ -28,8 +31,15 @@ struct Listing<'a> {
     /// The first key that is not listed.
     end: Vec<u8>,
     revision: Revision,
-    kind: CallKind,
-    deadline: Instant,
+    limit: PageLimit,
+}
+
+/// How long the pages of a listing may take.
+enum PageLimit {
+    /// All of them, as the caller has asked.
+    Until(Instant),
+    /// Each of them. After a page that was late it is longer: a narrow link looks like a dead connection until a page is whole.
+    Growing(Duration),
 }
 
 impl EtcdCore {
@@ -158,33 +168,33 @@ impl EtcdCore {
             GetOptions::new().with_range(end.clone()).with_limit(FIRST_PAGE.min(room) as i64);
         let (ranges, revision) =
             self.consistent(vec![(start, first)], consistency, deadline).await?;
-        let listing =
-            Listing { space: prefix.space(), end, revision, kind: CallKind::Read, deadline };
+        let limit_of_pages = PageLimit::Until(deadline);
+        let mut listing = Listing { space: prefix.space(), end, revision, limit: limit_of_pages };
         let first = ranges.into_iter().next().unwrap_or_default();
-        let mut entries = self.with_later_pages(&listing, first, room).await?;
+        let mut entries = self.with_later_pages(&mut listing, first, room).await?;
         let more = entries.len() > limit;
         entries.truncate(limit);
         Ok((Snapshot { entries, revision }, more))
     }
 
-    /// A whole space as of now, for a watch. It is read for as long as the server answers its probe.
+    /// A whole space as of now, for a watch. It may take minutes on a narrow link.
     pub async fn snapshot(&self, space: &Space) -> Result<Snapshot> {
         let deadline = self.deadline(None);
         self.kind_of(space, deadline).await?;
         let (_, revision) =
             self.consistent(Vec::new(), Consistency::Linearizable, deadline).await?;
         let (start, end) = self.layout.range(&Prefix::all(space));
-        let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
-        let listing = Listing { space, end, revision, kind: CallKind::Snapshot, deadline };
-        let first = self.page_at(&listing, start, FIRST_PAGE).await?;
-        let entries = self.with_later_pages(&listing, first, usize::MAX).await?;
+        let limit = PageLimit::Growing(self.pool.detect());
+        let mut listing = Listing { space, end, revision, limit };
+        let first = self.page_at(&mut listing, start, FIRST_PAGE).await?;
+        let entries = self.with_later_pages(&mut listing, first, usize::MAX).await?;
         Ok(Snapshot { entries, revision })
     }
 
     /// The entries of the first page and of those that follow it, `room` at most.
     async fn with_later_pages(
         &self,
-        listing: &Listing<'_>,
+        listing: &mut Listing<'_>,
         mut range: KeyValues,
         mut room: usize,
     ) -> Result<Vec<Entry>> {
@@ -205,7 +215,7 @@ impl EtcdCore {
     /// A page as of an older revision, from whichever server.
     async fn page_at(
         &self,
-        listing: &Listing<'_>,
+        listing: &mut Listing<'_>,
         start: Vec<u8>,
         page: usize,
     ) -> Result<KeyValues> {
@@ -214,8 +224,27 @@ impl EtcdCore {
             .with_limit(page as i64)
             .with_revision(raw(listing.revision.0));
         let get = vec![to_op((start, options))];
-        let (ranges, _) = self.read(listing.kind, get, listing.deadline).await?;
+        let (ranges, _) = match &mut listing.limit {
+            PageLimit::Until(deadline) => self.read(CallKind::Read, get, *deadline).await?,
+            PageLimit::Growing(limit) => self.read_patiently(get, limit).await?,
+        };
         Ok(ranges.into_iter().next().unwrap_or_default())
+    }
+
+    /// Reads again with a longer `limit` whenever that is over, from the next server if there is one.
+    async fn read_patiently(
+        &self,
+        gets: Vec<TxnOp>,
+        limit: &mut Duration,
+    ) -> Result<(Vec<KeyValues>, Revision)> {
+        loop {
+            match self.read(CallKind::Snapshot, gets.clone(), Instant::now() + *limit).await {
+                Err(error) if error.kind == ErrorKind::Timeout && *limit < SNAPSHOT_TIMEOUT => {
+                    *limit = (*limit * LIMIT_GROWTH).min(SNAPSHOT_TIMEOUT);
+                }
+                read => return read,
+            }
+        }
     }
 }
 

@@ -80,7 +80,8 @@ async fn begin(
     Ok((follower, entries, revision.max(now)))
 }
 
-/// For reads that may take minutes on a narrow link. The crate ends a connection on which no bytes arrive.
+/// For reads that may take minutes on a narrow link. The crate ends a connection on which no bytes arrive. It sends no further
+/// ping while one waits behind a long answer; the requests of `watch_health` keep the session meanwhile.
 async fn while_connected<T>(conn: &Conn, reading: impl Future<Output = Result<T>>) -> Result<T> {
     tokio::select! {
         biased;

@@ -40,9 +40,12 @@ fn a_leader_behind_a_congested_link_is_replaced() {
     writer.end(&field.client);
 }
 
+/// In a second, for a node that needs the records.
 const NARROW_KILOBITS: u32 = 512;
+/// The same for a master, which needs the log. That is some times as long.
+const MASTER_KILOBITS: u32 = 1536;
 
-/// A pool whose records take a quarter of a minute through a narrow link, without the daemon of the node `away`.
+/// Adds about a megabyte of records, and at last the volume `last`.
 fn grow(field: &Field) {
     let done = field.node(1).sh(
         "set -e; for n in {1..40}; do
@@ -61,33 +64,39 @@ fn await_caught_up(field: &Field, node: usize) {
 }
 
 /// The last node comes back.
-fn check_node_catches_up_behind_a_narrow_link(backend: Backend, nodes: usize) {
+fn check_node_catches_up_behind_a_narrow_link(backend: Backend, nodes: usize, kilobits: u32) {
     let field = Field::pool(Plan::of(backend, nodes), nodes);
     field.kill(nodes);
     grow(&field);
-    field.narrow(nodes, NARROW_KILOBITS);
+    field.narrow(nodes, kilobits);
     field.start(nodes);
     await_caught_up(&field, nodes);
+    if nodes == 3 {
+        // Its daemon may have used another master. The quorum needs its own copy now.
+        field.kill(2);
+        let set = "volume set last user.mark again";
+        field.until(set, SETTLE, |field| field.gluster(1, set).exit == 0);
+    }
 }
 
 #[test]
 fn a_master_catches_up_behind_a_narrow_link() {
-    check_node_catches_up_behind_a_narrow_link(Backend::Local, 3);
+    check_node_catches_up_behind_a_narrow_link(Backend::Local, 3, MASTER_KILOBITS);
 }
 
 #[test]
 fn a_client_catches_up_behind_a_narrow_link() {
-    check_node_catches_up_behind_a_narrow_link(Backend::Local, 4);
+    check_node_catches_up_behind_a_narrow_link(Backend::Local, 4, NARROW_KILOBITS);
 }
 
 #[test]
 fn a_node_catches_up_with_etcd_behind_a_narrow_link() {
-    check_node_catches_up_behind_a_narrow_link(Backend::Etcd, 2);
+    check_node_catches_up_behind_a_narrow_link(Backend::Etcd, 2, NARROW_KILOBITS);
 }
 
 #[test]
 fn a_node_catches_up_with_zookeeper_behind_a_narrow_link() {
-    check_node_catches_up_behind_a_narrow_link(Backend::ZooKeeper, 2);
+    check_node_catches_up_behind_a_narrow_link(Backend::ZooKeeper, 2, NARROW_KILOBITS);
 }
 
 #[test]
