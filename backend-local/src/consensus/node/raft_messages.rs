@@ -14,6 +14,9 @@ use coord_api::SNAPSHOT_TIMEOUT;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::io;
 
+/// What a follower answers whose log has other entries than the master's. Older builds send the same words.
+const DIVERGED: &str = "the entries before differ";
+
 impl RaftNode {
     /// Serves a message of another member's Raft core.
     pub(super) async fn serve_raft(&self, request: PeerRequest) -> PeerResponse {
@@ -94,7 +97,7 @@ impl RaftNode {
             if let Some(after) = after.map(LogId::from)
                 && log.id_at(after.index)? != Some(after)
             {
-                return Err(io::Error::other("the entries before differ"));
+                return Err(io::Error::other(DIVERGED));
             }
             Ok(Some(log.page(next)?.iter().map(EntryForm::from).collect()))
         };
@@ -121,8 +124,10 @@ impl RaftNode {
         if end <= begin {
             return Ok(());
         }
-        // From here on this member waits for the entries, however long they take.
-        if self.voting.distrust_folder() {
+        // This member waits for confirmed entries, however long they take. Others are lost by any power cut.
+        let is_newly_distrusted =
+            report.committed.map(LogId::from) > begin && self.voting.distrust_folder();
+        if is_newly_distrusted {
             self.write_note().await;
         }
         let term = self.own_vote().term.max(report.vote.map_or(0, |vote| vote.term)) + 1;
@@ -139,6 +144,12 @@ impl RaftNode {
                     PeerRequest::Append { vote, prev, entries, commit: None }
                 }
                 PeerResponse::FullSnapshot(image) => PeerRequest::Snapshot { vote, image },
+                // No wait mends that. The follower keeps its entries, and says how to decide.
+                PeerResponse::Failed(why) if why == DIVERGED && is_newly_distrusted => {
+                    self.voting.trust_folder();
+                    self.write_note().await;
+                    return Err(io::Error::other(why));
+                }
                 other => return Err(io::Error::other(format!("{other:?}"))),
             };
             match network::serve(&self.raft, request).await {
