@@ -707,6 +707,7 @@ fn other_bricks_of_a_leaving_set_stand_in_for_one_that_cannot_be_read() {
         let nodes = ScriptedNodes::new(move |node, asked| match asked {
             NodeRequest::GetBrickRoot(it) if unmounted.contains(&&*it.path) => failure(),
             NodeRequest::ListEntries(it) if unlisted.contains(&&*it.path) => failure(),
+            NodeRequest::FindUnhealed(it) if it.path == "/b0" => failure(),
             _ => respond(node, asked),
         });
         let leaving = ["h1:/b0", "h2:/b1", "h1:/b2"];
@@ -722,6 +723,7 @@ fn other_bricks_of_a_leaving_set_stand_in_for_one_that_cannot_be_read() {
     };
     assert!(commit(replicated(3), &["/b0"], &["/b1"]));
     assert!(!commit(replicated(3), &["/b0"], &["/b1", "/b2"]));
+    assert!(!commit(replicated(3), &[], &["/b0"]), "whom it blames is not known either");
     let dispersed =
         Layout { kind: Kind::Disperse, disperse: 3, redundancy: 1, ..Layout::DISTRIBUTE };
     assert!(commit(dispersed, &["/b0"], &[]) && commit(dispersed, &[], &["/b1"]));

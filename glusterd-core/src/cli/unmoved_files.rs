@@ -6,7 +6,7 @@
 use super::leaving_sets::{BY_FORCE, BrickListing, healed_copy_among, mounted, reachable};
 use crate::host::BrickEntry;
 use crate::model::{Brick, Kind, Refusal, Volume};
-use crate::ops::{FindPresent, PlanContext};
+use crate::ops::{FindPresent, FindUnhealed, NodeError, PlanContext};
 use futures_util::future::try_join_all;
 use std::collections::BTreeSet;
 
@@ -45,12 +45,21 @@ async fn refuse_copies(
     volume: &Volume,
     set: &[&Brick],
 ) -> Result<bool, Refusal> {
-    let mut unlisted = set.to_vec();
+    let (mut unlisted, mut failed) = (set.to_vec(), Vec::<&Brick>::new());
     while let Some(brick) = healed_copy_among(cx, volume, set, &unlisted).await? {
+        // A healed brick that cannot say whom it blames may be the only one with some files.
+        let look = |it: &&Brick| {
+            (it.node, FindUnhealed { path: it.path.clone(), ids: vec![brick.id.clone()] })
+        };
+        let blames = cx.ask_each(failed.iter().map(look).collect()).await;
+        if blames.iter().any(|(_, it)| matches!(it, Err(NodeError::Refused { .. }))) {
+            break;
+        }
         if !refuse_files_of(cx, volume, set, brick).await?.has_failed() {
             return Ok(true);
         }
         unlisted.retain(|it| it.path != brick.path || it.node != brick.node);
+        failed.push(brick);
     }
     Ok(false)
 }

@@ -69,7 +69,14 @@ pub async fn warn_of_clones(
     bind_address: Option<String>,
     ttl: Duration,
 ) {
-    let here = || addresses(&*host, bind_address.as_deref());
+    let look = async |node| {
+        let here = addresses(&*host, bind_address.as_deref()).await;
+        // While the name service fails, this daemon would not know its own announcement.
+        if here.is_empty() {
+            return Vec::new();
+        }
+        elsewhere(store.coordinator(), node, &here).await.unwrap_or_default()
+    };
     loop {
         let node = store.membership().borrow().node;
         let prefix = Prefix::new(&REGISTRY, &node.to_string()).expect("a uuid");
@@ -77,14 +84,12 @@ pub async fn warn_of_clones(
         let mut told = Vec::new();
         while events.next().await.is_some() && store.membership().borrow().node == node {
             // An announcement of this daemon's own, from before its address changed, has ended by then.
-            let known =
-                elsewhere(store.coordinator(), node, &here().await).await.unwrap_or_default();
+            let known = look(node).await;
             if known.is_empty() || known == told {
                 continue;
             }
             tokio::time::sleep(ttl * 2).await;
-            let still =
-                elsewhere(store.coordinator(), node, &here().await).await.unwrap_or_default();
+            let still = look(node).await;
             if still == known {
                 tracing::error!(%node, "{}", advice(&still));
                 told = known;
