@@ -187,17 +187,16 @@ fn open(target: &ProcessRef) -> io::Result<Option<OwnedFd>> {
 }
 
 pub(super) fn signal(target: &ProcessRef, signal: Signal) -> io::Result<bool> {
-    let sent = match open(target) {
+    match open(target) {
         Ok(None) => return Ok(false),
-        Ok(Some(fd)) => pidfd_send_signal(&fd, signal.raw()).map_err(io::Error::from),
-        Err(err) => Err(err),
+        Ok(Some(fd)) if pidfd_send_signal(&fd, signal.raw()).is_ok() => return Ok(true),
+        // Either call may be missing or forbidden.
+        _ => {}
+    }
+    let (Some(pid), true) = (Pid::from_raw(target.pid), is_alive(target)?) else {
+        return Ok(false);
     };
-    let sent = match (sent, Pid::from_raw(target.pid)) {
-        (Ok(()), _) => Ok(()),
-        (Err(_), Some(pid)) if is_alive(target)? => kill_process(pid, signal.raw()),
-        (Err(_), _) => return Ok(false),
-    };
-    match sent {
+    match kill_process(pid, signal.raw()) {
         Ok(()) => Ok(true),
         Err(rustix::io::Errno::SRCH) => Ok(false),
         Err(err) => Err(err.into()),
