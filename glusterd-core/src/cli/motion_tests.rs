@@ -692,7 +692,7 @@ fn a_set_that_cannot_be_read_does_not_leave_by_commit() {
         let failure = || NodeResponse::Refused { text: "Input/output error".into(), errno: 5 };
         let nodes = ScriptedNodes::new(move |node, asked| match asked {
             NodeRequest::GetBrickRoot(it) if !is_mounted && it.path == "/b0" => failure(),
-            NodeRequest::ListEntries(_) => failure(),
+            NodeRequest::ListEntries(_) if is_mounted => failure(),
             _ => respond(node, asked),
         });
         let (text, _) = commit_on(&nodes, &remove("2", &["h1:/b0"]), &view).unwrap_err();

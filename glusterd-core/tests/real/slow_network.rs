@@ -64,24 +64,27 @@ fn await_caught_up(field: &Field, node: usize) {
 }
 
 /// The last node comes back.
-fn check_node_catches_up_behind_a_narrow_link(backend: Backend, nodes: usize, kilobits: u32) {
+fn check_node_catches_up_behind_a_narrow_link(
+    backend: Backend,
+    nodes: usize,
+    kilobits: u32,
+) -> Field {
     let field = Field::pool(Plan::of(backend, nodes), nodes);
     field.kill(nodes);
     grow(&field);
     field.narrow(nodes, kilobits);
     field.start(nodes);
     await_caught_up(&field, nodes);
-    if nodes == 3 {
-        // Its daemon may have used another master. The quorum needs its own copy now.
-        field.kill(2);
-        let set = "volume set last user.mark again";
-        field.until(set, SETTLE, |field| field.gluster(1, set).exit == 0);
-    }
+    field
 }
 
 #[test]
 fn a_master_catches_up_behind_a_narrow_link() {
-    check_node_catches_up_behind_a_narrow_link(Backend::Local, 3, MASTER_KILOBITS);
+    let field = check_node_catches_up_behind_a_narrow_link(Backend::Local, 3, MASTER_KILOBITS);
+    // Its daemon may have used another master. The quorum needs its own copy now.
+    field.kill(2);
+    let set = "volume set last user.mark again";
+    field.until(set, SETTLE, |field| field.gluster(1, set).exit == 0);
 }
 
 #[test]

@@ -184,7 +184,7 @@ fn a_snapshot_shows_the_files_of_all_bricks_that_could_share_a_process() {
     mount(&machine, "snaps/s/v");
     machine.until("all files", SETTLE, |machine| machine.sh("ls /mnt/m | wc -l").out == "30\n");
 
-    // Nothing is left of a snapshot in the run directory, which is small.
+    // The notes of its bricks' processes go with a snapshot, since the run directory is small.
     must(&machine, "umount /mnt/m");
     machine.must("snapshot delete s");
     machine.until("no note of its bricks", SETTLE, |machine| {
