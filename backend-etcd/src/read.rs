@@ -1,7 +1,8 @@
 //! Reads: one revision for all keys of an answer, whatever its size.
 //!
 //! The first page fixes the revision, the following ones ask for it. Compaction between two pages
-//! of one listing starts it anew, a few times.
+//! of one listing starts it anew, a few times. A watch's snapshot reads its revision before
+//! the first page, and the watch begins it anew.
 
 use crate::core::{EtcdCore, KeyValues, entry_of, raw};
 use crate::pool::CallKind;
