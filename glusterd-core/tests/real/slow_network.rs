@@ -59,22 +59,30 @@ fn grow(field: &Field) {
 fn await_caught_up(field: &Field, node: usize) {
     let set = "volume set last user.mark here";
     field.until(set, SETTLE, |field| field.gluster(node, set).exit == 0);
-    assert_eq!(field.must(node, "volume list").lines().count(), 41);
+    assert_eq!(field.must(node, "volume list").lines().filter(|it| *it != "mounted").count(), 41);
     field.until("it is connected", SETTLE, |field| field.connected(1) == field.all().count() - 1);
 }
 
-/// The last node comes back.
+/// The last node's daemon comes back, while a mount writes to its brick over the same link.
 fn check_node_catches_up_behind_a_narrow_link(
     backend: Backend,
     nodes: usize,
     kilobits: u32,
 ) -> Field {
     let field = Field::pool(Plan::of(backend, nodes), nodes);
+    field.must(
+        1,
+        &format!("volume create mounted replica {nodes} node{{1..{nodes}}}:/srv/b/mounted force"),
+    );
+    field.must(1, "volume start mounted");
+    field.mount("mounted");
+    let writer = Writer::begin(&field.client);
     field.kill(nodes);
     grow(&field);
     field.narrow(nodes, kilobits);
     field.start(nodes);
     await_caught_up(&field, nodes);
+    writer.end(&field.client);
     field
 }
 
