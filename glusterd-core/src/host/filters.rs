@@ -93,8 +93,8 @@ impl VolfileFilters {
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null());
-        let mut running = block_in_shortage(|| filter.spawn())?;
-        let begun = Instant::now();
+        // The time is read first: a filter that was killed must not seem to have ended before its limit.
+        let (begun, mut running) = block_in_shortage(|| Ok((Instant::now(), filter.spawn()?)))?;
         let status = running.wait()?;
         if !status.success() && begun.elapsed() >= self.timeout {
             self.timed_out.lock().insert(program.to_owned(), Instant::now());
