@@ -20,10 +20,11 @@ pub struct TcpSocket {
 }
 
 /// # Errors
-/// `/proc/net/tcp` cannot be read.
+/// The kernel's table cannot be read.
 pub fn tcp_sockets() -> io::Result<Vec<TcpSocket>> {
-    let mut text = std::fs::read_to_string("/proc/net/tcp")?;
-    text += &std::fs::read_to_string("/proc/net/tcp6").unwrap_or_default();
+    // A `/proc` that shows processes alone has no `net` of its own.
+    let mut text = std::fs::read_to_string("/proc/self/net/tcp")?;
+    text += &std::fs::read_to_string("/proc/self/net/tcp6").unwrap_or_default();
     let socket = |line: &str| {
         let fields: Vec<&str> = line.split_whitespace().collect();
         Some(TcpSocket {

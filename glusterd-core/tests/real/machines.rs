@@ -254,3 +254,20 @@ fn an_open_service_and_an_open_secret_are_named() {
     let log = set("user = \"gd\"\\npassword_file = \"/run/password\"\\n");
     assert!(log.contains("chmod 600 /run/password"), "{log}");
 }
+
+/// As with `ProcSubset=pid` in a unit of systemd. The socket that reserves the port does not listen.
+#[test]
+fn the_daemon_takes_its_reserved_port_where_proc_shows_processes_alone() {
+    let sandbox = Sandbox::started(Kind::Ours);
+    sandbox.end("TERM");
+    let reserve = "import socket, time; s = socket.socket(); s.setsockopt(1, 15, 1); \
+                   s.bind(('0.0.0.0', 24007)); open('/run/reserved', 'w'); time.sleep(600)";
+    sandbox.spawn(&format!("exec setsid python3 -c \"{reserve}\" &")).wait().unwrap();
+    sandbox.until("the port is reserved", SETTLE, |s| s.path("/run/reserved").exists());
+    let started = sandbox.sh(
+        "unshare -m sh -c 'mount -t proc -o subset=pid proc /proc && glusterd --pid-file=/run/glusterd.pid'",
+    );
+    assert_eq!(started.exit, 0, "{started:?}\n{}", sandbox.log_tail());
+    sandbox.must("volume create v node1:/srv/b/v force");
+    sandbox.must("volume start v");
+}
