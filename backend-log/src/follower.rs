@@ -10,11 +10,13 @@ use replicated_state::applied::AppliedChanges;
 use replicated_state::command::{CommandReply, StoreCommand};
 use replicated_state::store_state::StoreState;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 use tokio::task::JoinHandle;
 
 /// Everybody looks at the log at least so often: an announcement may be lost.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// A longer pause between two looks counts as an outage: the machine was frozen or suspended.
+const LOOK_PAUSE_MAX: Duration = Duration::from_secs(3);
 /// Between two attempts to reach the service: the first pause, doubled up to the second.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(500));
 /// Records and bytes that are read before they are applied.
@@ -45,6 +47,8 @@ pub struct LogFollower {
     last: Option<RecordIdentity>,
     /// The last record before an outage, with its number, until it is found again.
     unconfirmed: Option<(u64, RecordIdentity)>,
+    /// By the clock that goes on while the machine is suspended.
+    looked_at: SystemTime,
     /// A record of ours may have been written at `next`.
     in_doubt: bool,
     streak: WriteStreak,
@@ -64,6 +68,7 @@ impl LogFollower {
             newest,
             last,
             unconfirmed,
+            looked_at: SystemTime::now(),
             in_doubt,
             streak,
             checkpointing,
@@ -98,8 +103,7 @@ impl LogFollower {
                 return core.end(Error { effect: Effect::None, ..error });
             }
             core.disconnected(&error);
-            let last = self.last.clone().map(|identity| (self.next - 1, identity));
-            self.unconfirmed = self.unconfirmed.take().or(last);
+            self.note_outage();
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(PAUSES.1);
         }
@@ -129,14 +133,8 @@ impl LogFollower {
     /// Comes to the end of the log: by a record of ours, which nothing else can precede, or by reading. `is_awaited`:
     /// somebody wants to see the end.
     async fn advance(&mut self, is_awaited: bool) -> Result<()> {
-        match self.confirm_last_record().await {
-            Ok(()) => self.unconfirmed = None,
-            Err(error) if ends_log(&error) => return Err(error),
-            // A service may go on while it cannot show an old record, as bricks do that were not healed. The next turn asks again.
-            Err(error) => {
-                tracing::debug!(%error, "a record from before the outage is not confirmed")
-            }
-        }
+        self.has_paused();
+        self.confirm_after_outage().await?;
         // After an error, whether the service answers is asked first.
         if *self.core.connection.borrow() == LogConnection::Up {
             let needs_record = |command: &_| self.reply_without_record(command).is_none();
@@ -159,6 +157,33 @@ impl LogFollower {
         }
         self.core.connected();
         self.core.queue.answer_idle(below, |command| self.reply_without_record(command));
+        Ok(())
+    }
+
+    fn note_outage(&mut self) {
+        let last = self.last.clone().map(|identity| (self.next - 1, identity));
+        self.unconfirmed = self.unconfirmed.take().or(last);
+    }
+
+    /// Whether the last look was long ago, which is noted as an outage. The service may have been set back meanwhile, with no error here.
+    fn has_paused(&mut self) -> bool {
+        let before = std::mem::replace(&mut self.looked_at, SystemTime::now());
+        let is_long = !before.elapsed().is_ok_and(|pause| pause < LOOK_PAUSE_MAX);
+        if is_long {
+            self.note_outage();
+        }
+        is_long
+    }
+
+    async fn confirm_after_outage(&mut self) -> Result<()> {
+        match self.confirm_last_record().await {
+            Ok(()) => self.unconfirmed = None,
+            Err(error) if ends_log(&error) => return Err(error),
+            // A service may go on while it cannot show an old record, as bricks do that were not healed. The next turn asks again.
+            Err(error) => {
+                tracing::debug!(%error, "a record from before the outage is not confirmed")
+            }
+        }
         Ok(())
     }
 
@@ -217,6 +242,9 @@ impl LogFollower {
                 tracing::info!(next = self.next, "older records are gone: beginning anew");
                 self.restore().await?;
                 continue;
+            }
+            if self.has_paused() {
+                self.confirm_after_outage().await?;
             }
             records.into_iter().for_each(|record| self.apply(&record));
             if is_end {

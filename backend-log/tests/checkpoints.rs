@@ -215,6 +215,25 @@ async fn a_handle_ends_when_a_power_cut_takes_back_what_it_has_read() {
     assert_eq!(read.unwrap_err().kind, ErrorKind::ClusterReplaced);
 }
 
+/// No time limit of the handle ends, as on a machine that is suspended.
+#[tokio::test]
+async fn a_handle_ends_when_the_service_was_set_back_during_a_pause() {
+    let (service, writer) = start().await;
+    let driver = ServiceClient { service: service.clone(), number: 1 };
+    let opts = OpenOpts { detect: Duration::from_secs(60), ..OpenOpts::default() };
+    let reader = backend_log::open(Arc::new(driver), "pool".into(), &opts).await.unwrap();
+    writer.txn(Txn::new().put(&key(0), "taken back")).await.unwrap();
+    writer.close().await.unwrap();
+    assert!(reader.get(&key(0), ReadOpts::default()).await.unwrap().0.is_some());
+    service.set(1, Some(Trouble::Silent));
+    service.replace(&record_name(&service, 2), None);
+    open(&service, 2).await.txn(Txn::new().put(&key(0), "kept")).await.unwrap();
+    tokio::time::sleep(Duration::from_millis(4200)).await;
+    service.set(1, None);
+    let read = reader.get(&key(0), ReadOpts::default()).await;
+    assert_eq!(read.unwrap_err().kind, ErrorKind::ClusterReplaced);
+}
+
 #[tokio::test]
 async fn a_record_that_is_being_healed_is_waited_for() {
     let (service, _writer) = start().await;
