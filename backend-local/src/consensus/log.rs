@@ -157,6 +157,15 @@ impl RaftLog {
         self.read(from, u64::MAX, READ_BYTES_MAX)
     }
 
+    /// `None` for an entry that is gone or not there yet.
+    ///
+    /// # Errors
+    /// `InvalidData` for a damaged one.
+    pub fn entry_at(&self, index: u64) -> io::Result<Option<LogEntry>> {
+        let read = self.read(index, index.saturating_add(1), READ_BYTES_MAX)?;
+        Ok(read.into_iter().find(|entry| entry.log_id.index == index))
+    }
+
     /// Makes an empty log one that goes on after `last`, in the term of `vote`.
     ///
     /// # Errors

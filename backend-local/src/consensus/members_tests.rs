@@ -16,6 +16,7 @@ use futures_util::StreamExt;
 use openraft::ChangeMembers;
 use parking_lot::Mutex;
 use replicated_state::StoreHandle;
+use replicated_state::command::{Proposal, StoreCommand};
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -448,4 +449,80 @@ async fn an_outdated_leader_sets_nobody_apart() {
     }
     put(&c, "a", "2").await;
     cluster.stop().await;
+}
+
+/// The Raft crate cannot be copied with its memory. So these tests speak for a leader that is cut off, with the ids that it will give itself.
+async fn next_id(leader: &RaftNode) -> (VoteForm, LogIdForm, LogIdForm) {
+    let PeerResponse::Report(report) = leader.serve(PeerRequest::Report).await else {
+        panic!("no report")
+    };
+    let last = report.last.unwrap();
+    (report.vote.unwrap(), last, LogIdForm { index: last.index + 1, ..last })
+}
+
+/// Three masters whose followers have an entry that their leader, which is cut off, has forgotten. Returns the leader.
+async fn with_a_forgotten_entry() -> (TestCluster, usize, Vec<usize>) {
+    let cluster = TestCluster::start(3).await;
+    let leader = cluster.leader_among(&[0, 1, 2]).await;
+    let rest: Vec<usize> = (0..3).filter(|n| *n != leader).collect();
+    put(&cluster.handle(leader), "a", "common").await;
+    for n in &rest {
+        value(&cluster.handle(*n), "a", ReadOpts::linearizable()).await;
+    }
+    cluster.cut(leader);
+    let (vote, last, id) = next_id(&cluster.nodes[leader]).await;
+    let ops = Txn::new().put(&key("a"), "confirmed").ops;
+    let command = StoreCommand::Txn { session: None, compares: Vec::new(), ops };
+    let entry = EntryForm { id, payload: PayloadForm::StoreCommand(Proposal(Arc::new(command))) };
+    let request =
+        PeerRequest::Append { vote, prev: Some(last), entries: vec![entry], commit: Some(id) };
+    for n in &rest {
+        let reply = cluster.nodes[*n].serve(request.clone()).await;
+        assert!(matches!(reply, PeerResponse::Append(AppendReply::Success)), "{reply:?}");
+    }
+    (cluster, leader, rest)
+}
+
+/// The leader writes an entry with the id of the one that it has forgotten.
+async fn write_over(cluster: &TestCluster, leader: usize) {
+    let change = Txn::new().put(&key("a"), "unconfirmed").within(Duration::from_millis(100));
+    cluster.handle(leader).txn(change).await.unwrap_err();
+}
+
+async fn all_have_what_was_confirmed(mut cluster: TestCluster) {
+    let deadline = Instant::now() + SOON;
+    let change = || Txn::new().put(&key("b"), "later");
+    while cluster.handle(0).txn(change()).await.is_err() {
+        assert!(Instant::now() < deadline, "no change is taken");
+    }
+    for n in 0..3 {
+        let found = value(&cluster.handle(n), "a", ReadOpts::linearizable().within(SOON)).await;
+        assert_eq!(found.as_deref(), Some("confirmed"), "at {n}");
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_was_set_back_and_replaced_drops_what_it_has_written_since() {
+    let (cluster, leader, rest) = with_a_forgotten_entry().await;
+    write_over(&cluster, leader).await;
+    cluster.leader_among(&rest).await;
+    cluster.heal();
+    all_have_what_was_confirmed(cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_was_set_back_is_replaced() {
+    let (cluster, leader, _) = with_a_forgotten_entry().await;
+    write_over(&cluster, leader).await;
+    cluster.heal();
+    all_have_what_was_confirmed(cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_was_set_back_is_replaced_before_it_writes() {
+    let (cluster, _, rest) = with_a_forgotten_entry().await;
+    cluster.heal();
+    cluster.leader_among(&rest).await;
+    all_have_what_was_confirmed(cluster).await;
 }

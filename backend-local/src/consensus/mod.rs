@@ -2,6 +2,7 @@
 //!
 //! This folder alone names the Raft crate and the storage engine.
 
+mod checksums;
 pub mod config;
 pub mod directory;
 pub mod disk;

@@ -1,8 +1,8 @@
 //! The Raft crate's network: its messages, converted to our forms, go over a [`PeerTransport`].
 
 use crate::consensus::peer_protocol::{
-    AppendReply, PeerCallError, PeerRequest, PeerResponse, PeerTransport, TrafficClass,
-    transfer_timeout,
+    AppendReply, OTHER_HISTORY, PeerCallError, PeerRequest, PeerResponse, PeerTransport,
+    TrafficClass, transfer_timeout,
 };
 use crate::consensus::raft_types::{
     EntryForm, LogEntry, LogId, LogIdForm, MemberInfo, Types, Vote,
@@ -26,6 +26,8 @@ use std::time::Duration;
 
 /// Time for another member to write entries that it has received.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(2);
+/// Pause after a snapshot that a member has refused. It says so only when all of it has come.
+const REFUSED_SNAPSHOT_PAUSE: Duration = Duration::from_secs(60);
 
 type RpcResult<T> = Result<T, RPCError<Types>>;
 
@@ -164,9 +166,16 @@ impl RaftNetworkV2<Types> for PeerClient {
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let limit = option.hard_ttl() + transfer_timeout(snapshot.snapshot.len());
         let request = PeerRequest::Snapshot { vote: (&vote).into(), image: snapshot.snapshot };
+        let send = async {
+            let reply = self.call(request, limit).await;
+            if reply.as_ref().is_err_and(|error| error.to_string().contains(OTHER_HISTORY)) {
+                tokio::time::sleep(REFUSED_SNAPSHOT_PAUSE).await;
+            }
+            reply
+        };
         let reply = tokio::select! {
             closed = cancel => return Err(closed.into()),
-            reply = self.call(request, limit) => reply?,
+            reply = send => reply?,
         };
         match reply {
             PeerResponse::Snapshot { vote } => Ok(SnapshotResponse::new(vote.into())),
@@ -278,6 +287,7 @@ async fn serve_consensus(raft: &Raft, request: PeerRequest) -> Result<PeerRespon
         | PeerRequest::Admit { .. }
         | PeerRequest::Dismiss { .. }
         | PeerRequest::Report
+        | PeerRequest::Checksums { .. }
         | PeerRequest::EntriesAfter { .. } => Err("not a message of consensus".into()),
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! These types are sent: only append variants, never reorder.
 
+use crate::consensus::checksums::LogChecksums;
 use crate::consensus::raft_types::{EntryForm, LogIdForm, MemberInfo, VoteForm};
 use crate::consensus::voting_note::MemberReport;
 use async_trait::async_trait;
@@ -10,6 +11,9 @@ use replicated_state::command::{CommandReply, Proposal};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::{Duration, Instant, SystemTime};
+
+/// What a member answers that takes nothing from this leader, since it has confirmed other changes.
+pub const OTHER_HISTORY: &str = "other changes were confirmed here";
 
 /// Bytes in a second. Less than this looks like silence, since TLS delivers 16 KiB at a time.
 const RATE_MIN: u64 = 4000;
@@ -121,6 +125,10 @@ pub enum PeerRequest {
     EntriesAfter {
         after: Option<LogIdForm>,
     },
+    /// What is in this member's last entries up to this index?
+    Checksums {
+        upto: u64,
+    },
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -147,6 +155,7 @@ pub enum PeerResponse {
     Entries(Vec<EntryForm>),
     /// The snapshot, if the log does not reach back so far.
     FullSnapshot(Bytes),
+    Checksums(LogChecksums),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -47,6 +47,8 @@ struct VotingState {
     /// The voters of every configuration in force; `None` until they are known.
     configs: Option<Vec<BTreeSet<u64>>>,
     reports: BTreeMap<u64, MemberReport>,
+    /// The folder counts as a copy only for what another member has reported.
+    is_distrusted: bool,
 }
 
 impl Voting {
@@ -68,7 +70,8 @@ impl Voting {
         }
         note.markers = in_place.into_iter().collect();
         let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
-        let rebooted = !note.boot.is_empty() && note.boot != boot;
+        // Where `/proc` hides the id, each start may be the first after a boot.
+        let rebooted = boot.is_empty() || (!note.boot.is_empty() && note.boot != boot);
         note.boot = boot;
         let state = VotingState {
             note,
@@ -76,6 +79,7 @@ impl Voting {
             report_timeout: if rebooted { REPORT_TIMEOUT_AT_BOOT } else { REPORT_TIMEOUT },
             configs: None,
             reports: BTreeMap::new(),
+            is_distrusted: false,
         };
         let voting = Voting {
             me,
@@ -205,15 +209,18 @@ impl Voting {
         self.state.lock().note.copied
     }
 
-    /// Whether this member may lack entries that it has confirmed, as far as it can tell by itself.
-    pub fn may_be_set_back(&self) -> bool {
-        let state = self.state.lock();
-        state.note.copied || state.report_timeout == REPORT_TIMEOUT_AT_BOOT
-    }
-
     /// Takes the folder for a copy, since another member has later entries. Returns whether the note has to be written.
     pub fn distrust_folder(&self) -> bool {
-        !std::mem::replace(&mut self.state.lock().note.copied, true)
+        let mut state = self.state.lock();
+        let is_new = !std::mem::replace(&mut state.note.copied, true);
+        state.is_distrusted |= is_new;
+        is_new
+    }
+
+    /// Takes that back, unless the folder was a copy at the start. Returns whether the note has to be written.
+    pub fn withdraw_distrust(&self) -> bool {
+        let was_distrusted = std::mem::take(&mut self.state.lock().is_distrusted);
+        was_distrusted && self.trust_folder()
     }
 
     /// The next start finds that the machine has booted.
@@ -269,6 +276,10 @@ impl Voting {
         let is_new = first.is_none();
         *first = Some(first.map_or(index, |at| at.min(index)));
         is_new
+    }
+
+    pub fn is_diverged(&self) -> bool {
+        self.state.lock().note.diverged_at.is_some()
     }
 
     /// Why this member does not vote, for people.

@@ -30,9 +30,10 @@ impl VotingNote {
         if let Some(at) = self.diverged_at {
             return Some(format!(
                 "the other masters went on without changes {at} to {upto}, which this node has and which \
-                 were confirmed: they may have been restored from a backup. Nothing is changed here. To go on \
-                 with this node's data stop glusterd here and run 'glusterd coordinator force-new-quorum'; \
-                 to go on with theirs stop it, move {dir}/store.redb aside and start it"
+                 were confirmed: they may have been restored from a backup. This copy is kept as it is. If a node asks which \
+                 configuration counts, decide that first with 'glusterd coordinator keep'. Then stop glusterd here, move \
+                 {dir}/store.redb aside and start it. To go on with this copy instead, without all that the others have changed \
+                 since, stop glusterd here and run 'glusterd coordinator force-new-quorum'"
             ));
         }
         if self.copied {

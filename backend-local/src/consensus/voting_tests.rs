@@ -23,6 +23,7 @@ fn started(voters: u64, copied: bool) -> VotingState {
         report_timeout: REPORT_TIMEOUT,
         configs: Some(vec![(1..=voters).collect()]),
         reports: BTreeMap::new(),
+        is_distrusted: false,
     }
 }
 

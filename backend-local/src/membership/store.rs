@@ -155,6 +155,10 @@ impl LocalStore {
             }
             std::future::pending().await
         };
+        let diverged = divergence_of(match &self.route {
+            StoreRoute::Member { node, .. } => Some(node),
+            StoreRoute::Masters(_) => None,
+        });
         let ended = async move {
             match reopen {
                 Some(reopen) => reopen.cancelled().await,
@@ -176,8 +180,25 @@ impl LocalStore {
                 () = ended => Some(ReopenReason::ClusterEnded),
                 () = failed => Some(ReopenReason::DiskFailed),
                 () = not_reached => Some(ReopenReason::NotReached),
+                () = diverged => Some(ReopenReason::NotReached),
             }
         }
+    }
+}
+
+/// Completes when the member finds that the others have gone on without its changes; never if it has known that before.
+fn divergence_of(node: Option<&Arc<RaftNode>>) -> impl Future<Output = ()> + use<> {
+    let node = node.filter(|node| node.divergence().is_none());
+    let watched = node.map(|node| (RaftNode::health(node), Arc::downgrade(node)));
+    async move {
+        if let Some((mut health, node)) = watched {
+            while health.changed().await.is_ok() {
+                if node.upgrade().is_some_and(|node| node.divergence().is_some()) {
+                    return;
+                }
+            }
+        }
+        std::future::pending().await
     }
 }
 
@@ -188,7 +209,7 @@ pub(super) enum ReopenReason {
     ClusterEnded,
     /// The disk fails, and other nodes have the data.
     DiskFailed,
-    /// The member of this process gets no entries, and the handles have no way to the other masters.
+    /// The member of this process gets or takes no entries, and the handles have no way to the other masters.
     NotReached,
 }
 

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 impl RaftNode {
     /// Records that linearizable reads work. A member that gets no entries learns which one to wait for, and waits in vain.
     pub fn mark_healthy(&self) {
-        if self.leader_contact.is_unreached() {
+        if self.leader_contact.is_unreached() || self.voting.is_diverged() {
             return;
         }
         self.health.send_if_modified(|health| {
@@ -55,6 +55,11 @@ impl RaftNode {
             was_ok
         });
         Error::unknown(ErrorKind::Unavailable).because(fatal)
+    }
+
+    /// For people, if the others have gone on without changes that this member has confirmed.
+    pub fn divergence(&self) -> Option<String> {
+        self.voting.is_diverged().then(|| self.voting.problem()).flatten()
     }
 
     /// Since when a member has not been reached; `None` if it was reached the last time.

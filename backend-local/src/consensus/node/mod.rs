@@ -4,6 +4,7 @@
 //! The threads are the member's own, so that a blocked caller cannot delay heartbeats (S16). A lone member sends no
 //! heartbeats and has no timers: it uses no processor time while nobody uses it.
 
+mod compaction;
 mod early_election;
 mod expiry;
 mod full_disk;
@@ -15,6 +16,7 @@ mod one_way;
 mod peer_reports;
 mod raft_messages;
 mod requests;
+mod reused_ids;
 mod single_voter;
 mod voters;
 
@@ -24,7 +26,7 @@ use crate::consensus::disk::StoreDisk;
 use crate::consensus::log::RaftLog;
 use crate::consensus::network::PeerNetwork;
 use crate::consensus::peer_protocol::PeerTransport;
-use crate::consensus::raft_types::{LogId, MemberInfo, Types};
+use crate::consensus::raft_types::{MemberInfo, Types};
 use crate::consensus::session_deadlines::SessionDeadlines;
 use crate::consensus::state_machine::{Raft, StateMachine};
 use crate::consensus::voting::Voting;
@@ -62,6 +64,7 @@ pub struct RaftNode {
     transport: Arc<dyn PeerTransport>,
     deadlines: SessionDeadlines,
     leader_contact: one_way::LeaderContact,
+    comparison: reused_ids::LogComparison,
     /// No other voter exists, or is about to: whatever is committed is applied here.
     alone: AtomicBool,
     /// Held for reading by each call that changes the members.
@@ -127,7 +130,7 @@ impl RaftNode {
         let raft_config = config.raft(identity.cluster_id());
         let raft_config =
             raft_config.map_err(|why| Error::none(ErrorKind::Internal).because(why))?;
-        check_complete(log.purged(), machine.snapshot_last())?;
+        compaction::check_complete(log.purged(), machine.snapshot_last())?;
         let is_new = log.is_empty();
         let grown = log.grown();
         let voting = Voting::open(&config.dir, identity.node, log.clone()).await;
@@ -145,7 +148,7 @@ impl RaftNode {
                 .await
                 .map_err(|error| Error::none(ErrorKind::Internal).because(error))?;
         }
-        handle.spawn(keep_log_small(raft.clone(), grown));
+        handle.spawn(compaction::keep_log_small(raft.clone(), grown));
         Ok(RaftNode {
             identity,
             incarnation: random_id(),
@@ -157,6 +160,7 @@ impl RaftNode {
             transport,
             deadlines: SessionDeadlines::default(),
             leader_contact: Default::default(),
+            comparison: Default::default(),
             alone: AtomicBool::new(false),
             changing_members: tokio::sync::RwLock::default(),
             changing_voters: tokio::sync::Mutex::default(),
@@ -186,6 +190,7 @@ impl RaftNode {
         let (voters, configs, others) = members;
         let (is_sole_voter, is_followed) = (voters == [me], !others.is_empty());
         self.voting.begin(configs);
+        self.spawn(reused_ids::run(Arc::downgrade(&self), self.comparison.requests()));
         if is_sole_voter {
             self.lead_alone(others).await?;
         }
@@ -338,35 +343,6 @@ impl Drop for OwnRuntime {
             runtime.shutdown_background();
         }
     }
-}
-
-/// Takes a snapshot whenever the log has grown by many bytes, and removes the entries that the snapshot before it
-/// covers. The Raft crate does so after many entries only. Ends with the log.
-async fn keep_log_small(raft: Raft, mut grown: watch::Receiver<u64>) {
-    let mut covered = None;
-    while grown.changed().await.is_ok() {
-        if let Some(upto) = covered {
-            raft.trigger().purge_log(upto).await.ok();
-        }
-        covered = raft.data_metrics().borrow_watched().last_applied.map(|id| id.index);
-        if raft.trigger().snapshot().await.is_err() {
-            return;
-        }
-    }
-}
-
-/// Checks that the snapshot has all entries that the log has no more.
-fn check_complete(purged: Option<LogId>, snapshot: Option<LogId>) -> Result<()> {
-    if purged <= snapshot {
-        return Ok(());
-    }
-    let index = |id: Option<LogId>| id.map_or(0, |id| id.index);
-    let text = format!(
-        "the log begins after entry {}, the snapshot ends at {}",
-        index(purged),
-        index(snapshot)
-    );
-    Err(Error::none(ErrorKind::Corrupt).because(text))
 }
 
 /// Adds to an error about damaged files what an administrator can do.

@@ -11,7 +11,7 @@ use std::sync::Weak;
 use std::time::Duration;
 
 /// How long a member may take to report.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause before a member that does not answer is asked again: the first, doubled up to the second.
 const RETRY_PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
 /// While there are changes, the folder's marker is replaced this often.

@@ -5,7 +5,9 @@
 
 use super::RaftNode;
 use crate::consensus::network;
-use crate::consensus::peer_protocol::{AppendReply, PeerRequest, PeerResponse, TrafficClass};
+use crate::consensus::peer_protocol::{
+    AppendReply, OTHER_HISTORY, PeerRequest, PeerResponse, TrafficClass,
+};
 use crate::consensus::raft_types::{
     EntryForm, LeaderId, LogId, LogIdForm, MemberInfo, Vote, VoteForm,
 };
@@ -25,6 +27,7 @@ impl RaftNode {
                 let vote = Vote::from(*vote);
                 if !self.voting.may_lead(&vote, last.map(LogId::from))
                     || self.leader_contact.refuses(vote.leader_id.node_id)
+                    || last.is_some_and(|last| self.comparison.refuses(&vote, last.into()))
                 {
                     let last = self.voting.report(None).and_then(|known| known.last);
                     return PeerResponse::Vote { vote: self.own_vote(), granted: false, last };
@@ -42,12 +45,17 @@ impl RaftNode {
                 if self.leader_contact.refuses(leader) {
                     return PeerResponse::Failed("this member cannot reach the leader".into());
                 }
+                let (vote, commit) = (Vote::from(*vote), commit.map(LogId::from));
                 let ids = prev.iter().chain(entries.iter().map(|entry| &entry.id));
-                if let Err(why) = self.check_history(ids.map(|id| LogId::from(*id))).await {
+                let checked = async {
+                    self.check_history(ids.map(|id| LogId::from(*id))).await?;
+                    self.check_contents(vote, commit, entries).await?;
+                    self.refuse_if_diverged()
+                };
+                if let Err(why) = checked.await {
                     return PeerResponse::Failed(why);
                 }
                 let matched = entries.last().map(|entry| entry.id).or(*prev).map(LogId::from);
-                let (vote, commit) = (Vote::from(*vote), commit.map(LogId::from));
                 let reply = network::serve(&self.raft, request).await;
                 if matches!(reply, PeerResponse::Append(AppendReply::Success))
                     && self.voting.follow(&vote, commit, matched)
@@ -56,27 +64,43 @@ impl RaftNode {
                 }
                 reply
             }
+            PeerRequest::Snapshot { vote, .. }
+                if self.voting.is_diverged()
+                    || self.comparison.lacking_at(&(*vote).into()).is_some() =>
+            {
+                PeerResponse::Failed(OTHER_HISTORY.to_owned())
+            }
             _ => network::serve(&self.raft, request).await,
         }
     }
 
-    fn own_vote(&self) -> VoteForm {
+    pub(super) fn own_vote(&self) -> VoteForm {
         (&self.raft.server_metrics().borrow_watched().vote).into()
     }
 
     /// Refuses entries that would replace committed ones: this member cannot know which of them count.
     async fn check_history(&self, ids: impl Iterator<Item = LogId>) -> Result<(), String> {
-        let at = match self.voting.contradicts(ids) {
-            Ok(None) => return Ok(()),
-            Ok(Some(at)) => at,
-            Err(error) => return Err(error.to_string()),
-        };
+        if let Some(at) = self.voting.contradicts(ids).map_err(|error| error.to_string())? {
+            self.diverge(at).await;
+        }
+        self.refuse_if_diverged()
+    }
+
+    /// Notes that the others have gone on without this member's entries from the index `at` on.
+    pub(super) async fn diverge(&self, at: u64) {
         if self.voting.mark_diverged(at) {
             self.write_note().await;
             tracing::error!("{}", self.voting.problem().unwrap_or_default());
         }
+    }
+
+    /// Such a member keeps what it has until an administrator has decided.
+    fn refuse_if_diverged(&self) -> Result<(), String> {
+        if !self.voting.is_diverged() {
+            return Ok(());
+        }
         self.mark_without_quorum();
-        Err(format!("change {at} was confirmed here with another content"))
+        Err(OTHER_HISTORY.to_owned())
     }
 
     pub(super) fn own_report(&self) -> PeerResponse {
@@ -88,6 +112,9 @@ impl RaftNode {
 
     /// The entries after `after`, for a master that has lost them.
     pub(super) async fn entries_after(&self, after: Option<LogIdForm>) -> PeerResponse {
+        if self.voting.is_diverged() {
+            return PeerResponse::Failed(DIVERGED.to_owned());
+        }
         let read = || -> io::Result<Option<Vec<EntryForm>>> {
             let log = self.voting.log()?;
             let next = after.map_or(0, |id| id.index + 1);
@@ -125,10 +152,20 @@ impl RaftNode {
             return Ok(());
         }
         // This member waits for confirmed entries, however long they take. Others are lost by any power cut.
-        let is_newly_distrusted =
-            report.committed.map(LogId::from) > begin && self.voting.distrust_folder();
-        if is_newly_distrusted {
+        if report.committed.map(LogId::from) > begin && self.voting.distrust_folder() {
             self.write_note().await;
+        }
+        // No wait mends that. The follower keeps its entries, and says how to decide.
+        let give_up = async || {
+            if self.voting.withdraw_distrust() {
+                self.write_note().await;
+            }
+            Err(io::Error::other(DIVERGED))
+        };
+        if let Some(begin) = begin
+            && self.has_reused_ids(id, member, begin.index).await
+        {
+            return give_up().await;
         }
         let term = self.own_vote().term.max(report.vote.map_or(0, |vote| vote.term)) + 1;
         let vote = Vote { leader_id: LeaderId { term, node_id: id }, committed: true };
@@ -144,12 +181,7 @@ impl RaftNode {
                     PeerRequest::Append { vote, prev, entries, commit: None }
                 }
                 PeerResponse::FullSnapshot(image) => PeerRequest::Snapshot { vote, image },
-                // No wait mends that. The follower keeps its entries, and says how to decide.
-                PeerResponse::Failed(why) if why == DIVERGED && is_newly_distrusted => {
-                    self.voting.trust_folder();
-                    self.write_note().await;
-                    return Err(io::Error::other(why));
-                }
+                PeerResponse::Failed(why) if why == DIVERGED => return give_up().await,
                 other => return Err(io::Error::other(format!("{other:?}"))),
             };
             match network::serve(&self.raft, request).await {

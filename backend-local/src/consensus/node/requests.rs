@@ -52,6 +52,10 @@ impl RaftNode {
         expected: fn(PeerResponse) -> Option<std::result::Result<T, ErrorForm>>,
     ) -> Result<T> {
         loop {
+            // A reader would get this member's own data for those of the leader.
+            if let Some(why) = self.divergence() {
+                return Err(Error::none(ErrorKind::Unavailable).because(why));
+            }
             let leader = match here().await? {
                 Ok(done) => return Ok(done),
                 Err(leader) => leader,
@@ -293,6 +297,7 @@ impl RaftNode {
             }
             PeerRequest::Report => self.own_report(),
             PeerRequest::EntriesAfter { after } => self.entries_after(after).await,
+            PeerRequest::Checksums { upto } => self.own_checksums(upto).await,
             raft => self.serve_raft(raft).await,
         }
     }

@@ -14,7 +14,8 @@ const FOLLOWERS_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 impl RaftNode {
-    /// Leads at once. If its data may be older than those of its followers, it waits for them first.
+    /// Leads when its followers have said what they have, or have had time to: a file system that was set back without a boot shows
+    /// no sign of it. If its folder is a copy, it waits for them.
     ///
     /// # Errors
     /// The Raft core has stopped.
@@ -22,7 +23,7 @@ impl RaftNode {
         self: &Arc<Self>,
         followers: Vec<(u64, MemberInfo)>,
     ) -> Result<()> {
-        if !followers.is_empty() && self.voting.may_be_set_back() {
+        if !followers.is_empty() {
             let answered =
                 tokio::time::timeout(FOLLOWERS_TIMEOUT, self.has_recovered(&followers)).await;
             if answered != Ok(true) && self.voting.is_copied() {

@@ -26,6 +26,11 @@ impl StoreMembership {
         self.0.store.try_lock().ok()?.as_ref()?.data_problem.lock().clone()
     }
 
+    /// What to do if the other masters have gone on without changes that this node's data have. The store can be used through them.
+    pub fn divergence(&self) -> Option<String> {
+        self.0.store.try_lock().ok()?.as_ref()?.node()?.divergence()
+    }
+
     /// Why the store cannot be used; `None` while it can.
     pub fn problem(&self) -> Option<StoreProblem> {
         let lacking =
