@@ -9,12 +9,12 @@ use crate::boot::Side;
 use crate::host::Host;
 use crate::membership::IdentityFiles;
 use crate::mirror::{Loaded, beside_info, options_state, text, volume_state};
-use crate::model::{FileState, Global, NodeId, Volume, VolumeName, VolumeSnapshot};
+use crate::model::{FileState, Global, Volume, VolumeName, VolumeSnapshot};
 use crate::store::transfer::{UNFINISHED, generation};
 use crate::store::{
     Edit, Generation, GenerationId, LastChange, Outdated, Pool, Store, VersionedView, View,
 };
-use coord_api::{CoordinatorExt, ErrorKind, Key, ReadOpts, Result, without_parameters};
+use coord_api::{ErrorKind, Result, without_parameters};
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -61,21 +61,10 @@ impl Lineage {
 
     /// Whether the service lacks the last change of the node's pool that the node has noted.
     pub async fn is_set_back(&self, store: &Store) -> Result<bool> {
-        let noted = noted_change(&*self.host, self.pool).await;
-        let Some(noted) = noted.filter(|_| store.has_steady_revisions()) else { return Ok(false) };
-        let generation = generation(&**store.coordinator(), self.pool).await?.is;
-        let modified = async |key: Key| -> Result<u64> {
-            let (entry, _) = store.coordinator().get(&key, ReadOpts::default()).await?;
-            Ok(entry.map_or(0, |entry| entry.modified.0))
-        };
-        let last = LastChange { revision: modified(self.pool.changed()).await?, ..noted };
-        let of_its_node = match noted.by {
-            Some(by) => modified(self.pool.changed_by(NodeId(by.node))).await?,
-            None => 0,
-        };
-        // Another generation is judged by itself: it may be that of a service which the pool has left.
-        Ok(generation == noted.generation
-            && (last.is_before(&noted) || last.is_apart_from(&noted, of_its_node)))
+        match noted_change(&*self.host, self.pool).await {
+            Some(noted) => store.lacks_change(self.pool, &noted).await,
+            None => Ok(false),
+        }
     }
 
     /// Why a configuration that was restored, or forced to go on, may lack what this node's `files` say, for people.

@@ -156,6 +156,10 @@ impl OwnStore for StoreMembership {
         self.data_problem()
     }
 
+    fn divergence(&self) -> Option<String> {
+        self.divergence()
+    }
+
     fn rename(&self, node: NodeId) {
         self.rename(&node.to_string());
     }

@@ -56,6 +56,7 @@ impl ReportSource {
             held: held.as_deref(),
             is_unreached: self.own_store.as_ref().is_some_and(|own| own.is_unreached()),
             data_problem: self.own_store.as_ref().and_then(|own| own.data_problem()).as_deref(),
+            divergence: self.own_store.as_ref().and_then(|own| own.divergence()).as_deref(),
             set_back: &self.rollbacks.subscribe().borrow(),
             without_signer: &self.supervisor.bricks_without_signer(),
             unreadable: &self.unreadable,

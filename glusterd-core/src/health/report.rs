@@ -159,6 +159,10 @@ pub enum Symptom {
     StoreDamaged {
         why: String,
     },
+    /// The node's data of the built-in store have changes that the other masters lack. `why` names the remedies too.
+    StoreDiverged {
+        why: String,
+    },
     /// The node's files have a volume that cannot be read, and that the pool lacks. `why` names what is wrong in them.
     VolumeUnreadable {
         volume: String,
@@ -184,6 +188,8 @@ pub struct OwnState<'a> {
     pub is_unreached: bool,
     /// Why it does not keep the data of the built-in store though it should.
     pub data_problem: Option<&'a str>,
+    /// What its data of the built-in store have that the other masters lack.
+    pub divergence: Option<&'a str>,
     pub set_back: &'a BTreeSet<BrickKey>,
     pub without_signer: &'a BTreeSet<BrickKey>,
     /// Volumes of another daemon whose files could not be read at the start, each with the reason.
@@ -212,6 +218,7 @@ pub fn report(own: OwnState<'_>) -> NodeReport {
     // A disk that cannot be written is a symptom of its own.
     let damaged = own.data_problem.filter(|_| own.sample.workdir_trouble.is_none());
     symptoms.extend(damaged.map(|why| Symptom::StoreDamaged { why: why.to_owned() }));
+    symptoms.extend(own.divergence.map(|why| Symptom::StoreDiverged { why: why.to_owned() }));
     let away = own.sample.thin_arbiters_away.iter().cloned();
     symptoms.extend(away.map(|(volume, address)| Symptom::ThinArbiterAway { volume, address }));
     let set_back = own.set_back.iter().filter_map(|key| named(own.view, key));
@@ -370,6 +377,7 @@ mod tests {
             kept: &[],
             is_unreached: false,
             data_problem: None,
+            divergence: None,
             set_back: &BTreeSet::new(),
             without_signer: &BTreeSet::new(),
             unreadable: &[],

@@ -71,6 +71,7 @@ pub(super) fn of_symptom(node: &str, symptom: &Symptom) -> Option<Finding> {
         }
         Symptom::MasterUnreached => master_unreached(node),
         Symptom::StoreDamaged { why } => store_damaged(node, why),
+        Symptom::StoreDiverged { why } => store_diverged(node, why),
         Symptom::VolumeUnreadable { volume, why } => volume_unreadable(node, volume, why),
         Symptom::Other => return None,
     })
@@ -308,6 +309,13 @@ fn store_damaged(node: &str, why: &str) -> Finding {
         "{node} cannot use its copy of the built-in store, and does not count for the quorum. It uses the other masters meanwhile"
     );
     finding("store-damaged", Severity::Error, node, reason, format!("On {node}: {why}"))
+}
+
+fn store_diverged(node: &str, why: &str) -> Finding {
+    let reason = format!(
+        "The copy of the built-in store on {node} has changes that the leader's lacks. It takes no others, and does not count for the quorum"
+    );
+    finding("store-diverged", Severity::Error, node, reason, format!("On {node}: {why}"))
 }
 
 fn workdir_unusable(node: &str, why: &str) -> Finding {

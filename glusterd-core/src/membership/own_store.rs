@@ -149,6 +149,9 @@ pub trait OwnStore: fmt::Debug + Send + Sync + 'static {
     /// Why this node does not keep the store's data though it should, and what can be done, for people.
     fn data_problem(&self) -> Option<String>;
 
+    /// What can be done if the other masters have gone on without changes that this node's data have, for people.
+    fn divergence(&self) -> Option<String>;
+
     /// This node has another uuid, under which it comes into other stores.
     fn rename(&self, node: NodeId);
 

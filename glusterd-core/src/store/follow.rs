@@ -12,6 +12,7 @@ use super::present::Present;
 use super::readiness::HoldCause;
 use super::records::MemberRecord;
 use super::records::{self, RecordError};
+use super::set_back::GapCheck;
 use super::view::{Freshness, View};
 use super::view_builder::{VersionedView, ViewBuilder};
 use coord_api::{
@@ -89,8 +90,11 @@ async fn follow_pool(store: &Arc<Store>, place: PoolMembership) -> FollowEnd {
     let mut reachable = store.reachable();
     let mut present = Present::default();
     let mut belongs = Belongs::default();
+    let mut check = GapCheck::new(store.clone(), place.pool);
     loop {
+        let was_synced = records.revision.is_some();
         let open = tokio::select! {
+            () = check.changed() => Some(()),
             event = own.next() => event.map(|event| belongs.fold(event)),
             event = config.next() => event.map(|event| records.fold(event)),
             event = alive.next() => event.map(|event| present.fold(event)),
@@ -101,6 +105,9 @@ async fn follow_pool(store: &Arc<Store>, place: PoolMembership) -> FollowEnd {
         };
         if open.is_none() {
             return FollowEnd::Closed;
+        }
+        if was_synced && records.revision.is_none() {
+            check.note_gap();
         }
         if reachable.borrow().are_all {
             present.note_outage();
@@ -120,7 +127,10 @@ async fn follow_pool(store: &Arc<Store>, place: PoolMembership) -> FollowEnd {
             return FollowEnd::Moved;
         }
         // While the node's own record is read again, it may be of a store that has been replaced.
-        match records.revision.filter(|_| belongs.synced) {
+        match records
+            .revision
+            .filter(|_| belongs.synced && check.permits_following(&records.builder))
+        {
             None => store.publish_stale(),
             Some(revision) if present.synced && !reachable.borrow().are_all => {
                 records.builder.set_alive(present.nodes(place.pool), place.node);
@@ -139,7 +149,8 @@ async fn follow_pool(store: &Arc<Store>, place: PoolMembership) -> FollowEnd {
 }
 
 /// While a record cannot be read the node is held. What it has followed last stays, as stale, but for who is up.
-fn publish(store: &Store, versioned: VersionedView, records: &ViewBuilder) {
+fn publish(store: &Store, mut versioned: VersionedView, records: &ViewBuilder) {
+    versioned.last_change.own_store = store.own_store_id();
     let was_held = store.lacks_records();
     let Some((key, why)) = records.first_unreadable() else {
         store.hold_if_lacking(&versioned, records);

@@ -195,9 +195,12 @@ pub struct LastChange {
     /// [`Generation::forced_count`]: a forced store counts its revisions on, and so may the one that it has left.
     #[serde(default)]
     pub forced: u32,
-    /// The last one whose node is known; former builds and the built-in store do not say.
+    /// The last one whose node is known; former builds do not say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<NodeChange>,
+    /// The id of the built-in store that has it. A forced quorum, a probe and a new beginning each lead into another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own_store: Option<Uuid>,
 }
 
 /// A change, by the node that has made it.

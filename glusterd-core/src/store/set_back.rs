@@ -3,34 +3,136 @@
 //! It lacks members, options, volumes and deletions then, and nothing in its records says so. Its revisions do: that of
 //! the pool's last change is lower than one that the node has seen, or that of one node's last change is. See docs/decisions/0130. After a restore by this daemon, or a
 //! forced quorum, the generation's record says which changes are lacking. See docs/decisions/0138.
+//! The built-in store goes back with the machines of its masters. See docs/decisions/0163.
 
+use super::generation::LastChange;
 use super::history::RESERVED_OPS;
-use super::keys::node_of;
+use super::keys::{Pool, node_of};
 use super::live::Store;
 use super::readiness::{HoldCause, Readiness};
+use super::transfer::generation;
 use super::view_builder::{VersionedView, ViewBuilder};
 use crate::model::NodeId;
-use coord_api::{CoordinatorExt, ReadOpts, Txn};
+use coord_api::{CoordinatorExt, Key, ReadOpts, Txn};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::sleep;
+use uuid::Uuid;
+
+/// Pause after a check that the store has not answered.
+const CHECK_PAUSE: Duration = Duration::from_millis(500);
 
 const HELD: &str = "The coordination service was set back to an earlier state of the pool, or is a copy that has gone on from one. \
                     Volumes go on as this node knows them, and nothing can be changed here. Restart glusterd on all nodes: then 'glusterd \
-                    coordinator keep' on one of them shows the differences, and decides.";
+                    coordinator keep' on this one shows the differences, and decides.";
 const LACKS_UNVERSIONED: &str = "The pool was restored, or forced to go on, without changes that this node knows: its options, \
                                  limits of quota, replication sessions or snapshots differ. Volumes go on as this node knows them, and nothing can be \
                                  changed here. Restart glusterd here: then 'glusterd coordinator keep' shows the differences, and decides.";
 
+/// Finds out after each gap in a watch whether the built-in store still has the last change that the node has followed. The watch
+/// does not tell: it waits until the store has its revision again, and goes on from there.
+pub(super) struct GapCheck {
+    store: Arc<Store>,
+    pool: Pool,
+    /// The change that has yet to be found.
+    sought: Option<LastChange>,
+    /// It is kept here, so that it goes on when events of the watch come in between.
+    running: Option<BoxFuture<'static, coord_api::Result<bool>>>,
+}
+
+impl GapCheck {
+    /// The beginning of a watch is a gap too.
+    pub(super) fn new(store: Arc<Store>, pool: Pool) -> GapCheck {
+        let mut check = GapCheck { store, pool, sought: None, running: None };
+        check.note_gap();
+        check
+    }
+
+    pub(super) fn note_gap(&mut self) {
+        let seen = self.store.followed().borrow().clone();
+        let is_sought = seen.pool == self.pool && seen.last_change.own_store.is_some();
+        self.sought = self.sought.or(is_sought.then_some(seen.last_change));
+        self.begin(Duration::ZERO);
+    }
+
+    fn begin(&mut self, pause: Duration) {
+        let (store, pool) = (self.store.clone(), self.pool);
+        let check = async move |sought: LastChange| {
+            if !pause.is_zero() {
+                sleep(pause).await;
+            }
+            store.lacks_change(pool, &sought).await
+        };
+        self.running = self.sought.map(|sought| async move { check(sought).await }.boxed());
+    }
+
+    /// Whether the `records` that the watch has told may be followed. Masters without a quorum cannot be checked, so they count
+    /// only for who is up.
+    pub(super) fn permits_following(&self, records: &ViewBuilder) -> bool {
+        self.sought.is_none_or(|sought| {
+            sought.revision == records.last_change() && self.store.away_for().is_some()
+        })
+    }
+
+    /// Completes when the answer of [`GapCheck::permits_following`] may have changed, and holds the node first if the change is lacking.
+    /// It may be dropped.
+    pub(super) async fn changed(&mut self) {
+        let was_away = self.store.away_for().is_some();
+        loop {
+            let Some(running) = &mut self.running else { return std::future::pending().await };
+            if let Ok(is_lacking) = running.await {
+                if is_lacking {
+                    self.store.hold_until_restart(HELD);
+                }
+                self.sought = None;
+            }
+            self.begin(CHECK_PAUSE);
+            if self.sought.is_none() || self.store.away_for().is_some() != was_away {
+                return;
+            }
+        }
+    }
+}
+
 impl Store {
-    /// Whether the service's revisions never go back by themselves. A master of the built-in store that has just started
-    /// may be behind.
-    pub fn has_steady_revisions(&self) -> bool {
-        self.coordinator().info().backend != "local"
+    /// The id of the built-in store; `None` with another service.
+    pub(super) fn own_store_id(&self) -> Option<Uuid> {
+        let info = self.coordinator().info();
+        (info.backend == "local").then(|| Uuid::from_bytes(info.cluster_id.0))
+    }
+
+    /// Whether the service was set back behind a change of `pool` that this node has `seen` there.
+    ///
+    /// # Errors
+    /// The service cannot be read.
+    pub async fn lacks_change(&self, pool: Pool, seen: &LastChange) -> coord_api::Result<bool> {
+        let is_same_store = || self.own_store_id().is_none_or(|id| Some(id) == seen.own_store);
+        if !is_same_store() {
+            return Ok(false);
+        }
+        let modified = async |key: Option<Key>| -> coord_api::Result<u64> {
+            let Some(key) = key else { return Ok(0) };
+            let (entry, _) = self.coordinator().get(&key, ReadOpts::default()).await?;
+            Ok(entry.map_or(0, |entry| entry.modified.0))
+        };
+        let (there, revision, of_its_node) = tokio::try_join!(
+            generation(&**self.coordinator(), pool),
+            modified(Some(pool.changed())),
+            modified(seen.by.map(|by| pool.changed_by(NodeId(by.node)))),
+        )?;
+        let last = LastChange { revision, ..*seen };
+        // Another generation is judged by itself: it may be that of a service which the pool has left.
+        Ok(there.is == seen.generation
+            && (last.is_before(seen) || last.is_apart_from(seen, of_its_node))
+            && is_same_store())
     }
 
     /// The change, with the record that says who has made it if there is room: a change is never refused for that.
     pub(super) fn with_writer(&self, txn: Txn) -> Txn {
         let has_room = txn.ops.len() + RESERVED_OPS < self.coordinator().info().limits.txn_ops;
-        match has_room && self.has_steady_revisions() {
+        match has_room {
             true => txn.put(&self.pool().changed_by(self.membership().borrow().node), "{}"),
             false => txn,
         }
@@ -78,8 +180,9 @@ impl Store {
         }
     }
 
+    /// For what a watch has told. With the built-in store that may be of another store, so [`GapCheck`] decides.
     pub(super) fn hold_as_set_back(&self) {
-        if self.has_steady_revisions() {
+        if self.own_store_id().is_none() {
             self.hold_until_restart(HELD);
         }
     }

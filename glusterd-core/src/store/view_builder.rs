@@ -68,6 +68,11 @@ impl ViewBuilder {
         &self.generation
     }
 
+    /// The revision of the pool's last change, 0 before the first.
+    pub fn last_change(&self) -> u64 {
+        self.changed
+    }
+
     /// The revision of the last change that `node` has made, 0 for none.
     pub fn last_change_of(&self, node: Uuid) -> u64 {
         self.changed_by.get(&node).copied().unwrap_or(0)
@@ -259,6 +264,7 @@ impl ViewBuilder {
                 revision: self.changed,
                 forced: self.generation.forced_count(),
                 by: by.map(|(node, revision)| NodeChange { node: *node, revision: *revision }),
+                own_store: None,
             },
             behind: Arc::new(behind),
             view: Arc::new(view),

@@ -107,6 +107,10 @@ impl OwnStore for FakeOwnStore {
         None
     }
 
+    fn divergence(&self) -> Option<String> {
+        None
+    }
+
     fn trouble(&self) -> Option<String> {
         None
     }
