@@ -3,7 +3,7 @@
 use super::node::LocalNode;
 use super::request::FindNewerVolumes;
 use crate::model::{NodeId, Peer, Refusal, Volume, daemon_port};
-use crate::store::{Readiness, View};
+use crate::store::{Freshness, Readiness, View};
 use crate::supervise::{MemberVolumes, VolumeBricks};
 use coord_api::Health;
 use futures_util::future::join_all;
@@ -84,6 +84,7 @@ impl LocalNode {
         &self,
         view: &View,
         follows: bool,
+        is_lagging: bool,
         round: usize,
     ) -> BTreeMap<NodeId, MemberVolumes> {
         let mut peers: Vec<&Peer> = view.others().filter(|_| !view.volumes.is_empty()).collect();
@@ -92,7 +93,7 @@ impl LocalNode {
         peers.sort_by_key(|peer| !holders.contains(&peer.id));
         let versions = view.volumes.values().map(|volume| (volume.id.0, volume.version)).collect();
         // What differs within one coordination service is found by the takeover, which asks an administrator where it has to.
-        let unless_in = self.store.away_for().is_none().then(|| self.cluster());
+        let unless_in = (self.store.away_for().is_none() && !is_lagging).then(|| self.cluster());
         let request = FindNewerVolumes { versions, unless_in }.into();
         // Bricks start after the first round, and what runs is not ended for a later answer.
         let until = Instant::now() + if round == 0 { SLOW_ANSWER_TIMEOUT } else { ANSWER_TIMEOUT };
@@ -174,16 +175,18 @@ impl MemberAnswers {
 /// Runs until the store is closed. A node that follows its coordination service asks at its start, and then only while somebody
 /// has a later version.
 pub async fn watch_for_newer_volumes(local: Arc<LocalNode>) {
-    let mut answers = MemberAnswers::default();
+    let (mut answers, mut was_stale) = (MemberAnswers::default(), false);
     for round in 0.. {
         let view = local.converger.with_kept(&local.store.view());
-        let followed_service = local.follows_service().then(|| local.cluster());
+        // The service answers and no change arrives, as behind a link that drops large packets.
+        let is_stale = local.follows_service() && local.store.view().freshness == Freshness::Stale;
+        let is_lagging = std::mem::replace(&mut was_stale, is_stale) && is_stale;
+        let followed_service = (local.follows_service() && !is_lagging).then(|| local.cluster());
         let before = answers.known.clone();
         let position = OwnPosition { view: &view, followed_service, is_held: local.is_held() };
         if answers.should_ask(position, Instant::now()) || round == 0 {
-            answers
-                .known
-                .extend(local.ask_for_newer(&view, followed_service.is_some(), round).await);
+            let follows = followed_service.is_some();
+            answers.known.extend(local.ask_for_newer(&view, follows, is_lagging, round).await);
             answers.known.insert(view.me, local.replaced_in_service(&view));
             answers.known.retain(|_, member| !member.volumes.is_empty());
         }
