@@ -57,6 +57,7 @@ use crate::membership::{self, CallingEnd, Identity, OwnStore, PeerPort};
 use crate::model::set_daemon_port;
 use crate::ops::NodeStatus;
 use crate::serve::cli::CliProgram;
+use crate::serve::foreign_address::ForeignAddresses;
 use crate::serve::handshake::Handshake;
 use crate::serve::listener::Security;
 use crate::serve::operators::Operators;
@@ -261,12 +262,18 @@ struct Daemon {
 }
 
 impl Daemon {
+    fn portmap(&self) -> Arc<Portmap> {
+        let parts = &self.parts;
+        let foreign = ForeignAddresses::new(parts.local.host.clone(), parts.specs.view.clone());
+        Arc::new(Portmap::new(parts.ports.clone()).except_at(foreign))
+    }
+
     async fn serve(self, sockets: Sockets) -> anyhow::Result<()> {
         let (parts, host) = (&self.parts, &self.parts.local.host);
         let log = Arc::new(History(self.lifecycle.history.clone()));
         let commands = Arc::new(Commands::new(parts.engine.clone(), log));
         let cli = self.cli_program(&commands);
-        let portmap = Arc::new(Portmap::new(parts.ports.clone()));
+        let portmap = self.portmap();
         let handshake = Arc::new(Handshake::new(parts.specs.clone()));
         let url = without_parameters(&self.settings.coordinator.url).to_owned();
         let join = parts.first_use(Arc::new(parts.join_program(&url)));

@@ -233,6 +233,9 @@ impl LocalNode {
             let (volume_id, host, path) = (*volume_id, host.clone(), path.clone());
             let mark = MarkBrick { volume_id, host, path, force: *force };
             self.host.mark_brick(&mark).await.map_err(Refusal::staged)?;
+            if !local.contains(&mark.path.as_str()) {
+                crate::supervise::forget_folders(&*self.host, &volume, &mark.path).await;
+            }
         }
         if self.volume_of(*volume_id).is_none() {
             // Taken back meanwhile, and looked for before the last mark was set.

@@ -17,6 +17,7 @@ pub mod commands;
 pub mod connection;
 pub mod dispatch;
 pub mod dump;
+pub mod foreign_address;
 pub mod handshake;
 pub mod join;
 pub mod keepalive;

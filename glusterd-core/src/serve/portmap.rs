@@ -7,6 +7,7 @@
 //! Facts: xlators/mgmt/glusterd/src/glusterd-pmap.c:406-680 (v10.3).
 
 use super::dispatch::{CallResult, Program, Reject};
+use super::foreign_address::ForeignAddresses;
 use super::origin::Origin;
 use super::registry::Connection;
 use crate::rpc::portmap::{
@@ -24,15 +25,28 @@ const FAILED: i32 = -1;
 #[derive(Debug)]
 pub struct Portmap {
     ports: Ports,
+    foreign: Option<ForeignAddresses>,
 }
 
 impl Portmap {
     pub fn new(ports: Ports) -> Portmap {
-        Portmap { ports }
+        Portmap { ports, foreign: None }
     }
 
-    async fn port_by_brick(&self, asked: &PortByBrickReq) -> PortByBrickRsp {
-        match self.ports.await_port(&asked.brick).await {
+    /// Tells no port to a client that means another node's brick.
+    pub fn except_at(self, foreign: ForeignAddresses) -> Portmap {
+        Portmap { foreign: Some(foreign), ..self }
+    }
+
+    async fn port_by_brick(&self, from: &Connection, asked: &PortByBrickReq) -> PortByBrickRsp {
+        let means_other = async {
+            let Some((foreign, called)) = self.foreign.as_ref().zip(from.called()) else {
+                return false;
+            };
+            foreign.means_other_brick(&asked.brick, called).await
+        };
+        let (port, means_other) = tokio::join!(self.ports.await_port(&asked.brick), means_other);
+        match port.filter(|_| !means_other) {
             Some(port) => PortByBrickRsp { port: port.into(), ..PortByBrickRsp::default() },
             None => PortByBrickRsp { op_ret: FAILED, ..PortByBrickRsp::default() },
         }
@@ -85,7 +99,7 @@ impl Program for Portmap {
     async fn call(&self, from: &Connection, procedure: u32, arguments: Bytes) -> CallResult {
         Ok(match PortmapProc(procedure) {
             PortmapProc::PORTBYBRICK => {
-                self.port_by_brick(&PortByBrickReq::from_bytes(&arguments)?).await.to_bytes()
+                self.port_by_brick(from, &PortByBrickReq::from_bytes(&arguments)?).await.to_bytes()
             }
             PortmapProc::SIGNIN | PortmapProc::SIGNOUT if from.origin() != Origin::Own => {
                 info!(peer = %from.peer(), "a brick that is not of this node signs in or out");

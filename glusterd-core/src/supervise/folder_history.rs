@@ -1,4 +1,4 @@
-//! Which folders have run as a copy on this node, so that a disk which was replaced at its path is known when it comes up there again.
+//! Which folders have run as a brick on this node, so that a disk which was replaced or removed is known when it comes up there.
 //!
 //! A folder that the history lacks is served: the history may be of an older backup than the disk. See docs/decisions/0137.
 
@@ -23,22 +23,30 @@ fn directory(host: &dyn Host) -> String {
     format!("{}/coordination/folders", host.dirs().work)
 }
 
-fn file_name(volume: &Volume, brick: &Brick) -> String {
+fn file_name(volume: &Volume, path: &str) -> String {
     // The id and the ending of a file that is being written take 41 bytes.
-    format!("{}-{}", volume.id, hashed_if_long(&strip_dash_path(&brick.path), 214))
+    format!("{}-{}", volume.id, hashed_if_long(&strip_dash_path(path), 214))
+}
+
+/// For a brick that is added at `path` to a volume without copies: what ran there before its removal says nothing against the folder.
+pub async fn forget_folders(host: &dyn Host, volume: &Volume, path: &str) {
+    if volume.layout.kind == Kind::Distribute {
+        let file = format!("{}/{}", directory(host), file_name(volume, path));
+        let _most_have_none = host.unlink(&file).await;
+    }
 }
 
 impl FolderHistory {
-    /// `None` unless the brick is a copy: a fragment that is behind is known by its version, and other bricks are not healed.
+    /// `None` for a fragment: one that is behind is known by its version.
     pub async fn read(
         host: &dyn Host,
         volume: &Volume,
         brick: &Brick,
     ) -> io::Result<Option<FolderHistory>> {
-        if volume.layout.kind != Kind::Replicate {
+        if volume.layout.kind == Kind::Disperse {
             return Ok(None);
         }
-        let file = format!("{}/{}", directory(host), file_name(volume, brick));
+        let file = format!("{}/{}", directory(host), file_name(volume, &brick.path));
         let text = host.text_if_there(&file, FILE_BYTES_MAX).await?;
         Ok(Some(FolderHistory { file, folders: text.lines().map(String::from).collect() }))
     }
@@ -50,6 +58,11 @@ impl FolderHistory {
     /// Whether `folder` has run, and another one since.
     pub fn has_replaced(&self, folder: &str) -> bool {
         self.folders.split_last().is_some_and(|(_, former)| former.iter().any(|it| it == folder))
+    }
+
+    /// Whether another folder than this one is known to have run last.
+    pub fn ends_with_other(&self, folder: &str) -> bool {
+        self.folders.last().is_some_and(|it| it != folder)
     }
 
     /// Notes that `folder` runs now.
@@ -71,7 +84,10 @@ impl FolderHistory {
     /// Deletes the histories of bricks that this node does not have any more. `view` has to be current.
     pub async fn prune(host: &dyn Host, view: &View) {
         let of_volume = |volume: &Volume| {
-            volume.local_bricks(view.me).map(|(_, it)| file_name(volume, it)).collect::<Vec<_>>()
+            volume
+                .local_bricks(view.me)
+                .map(|(_, it)| file_name(volume, &it.path))
+                .collect::<Vec<_>>()
         };
         let wanted: BTreeSet<String> = view.volumes.values().flat_map(|it| of_volume(it)).collect();
         let found = host.list(&directory(host)).await.unwrap_or_default();

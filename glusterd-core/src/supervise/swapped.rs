@@ -27,13 +27,18 @@ fn brick_id_text(volume: &Volume, brick: &Brick, folder: &str) -> String {
     format!("{} {} {} {}\n{folder}\n", volume.id, brick.id, brick.node, brick.path)
 }
 
+fn is_at(noted: &NotedBrick<'_>, brick: &Brick) -> bool {
+    noted.path == brick.path && noted.node == brick.node.to_string()
+}
+
 /// Whether the note is of the volume, and of another brick in another place: one with another id, or one that `brick` has replaced.
 fn is_of_other(noted: &NotedBrick<'_>, volume: &Volume, brick: &Brick) -> bool {
-    let is_here = noted.path == brick.path && noted.node == brick.node.to_string();
     // A snapshot has the notes of its origin, and fragments that are behind are known by their versions.
     let has_replaced =
         brick.resets > 0 && brick.mount.is_none() && volume.layout.kind == Kind::Replicate;
-    noted.volume_id == volume.id.to_string() && (noted.id != brick.id || has_replaced) && !is_here
+    noted.volume_id == volume.id.to_string()
+        && (noted.id != brick.id || has_replaced)
+        && !is_at(noted, brick)
 }
 
 /// Whether clients would get wrong data from `folder` as the `brick`. The very folder of another brick was moved by mistake,
@@ -64,9 +69,9 @@ pub async fn swapped_with(
     volume: &Volume,
     brick: &Brick,
 ) -> io::Result<Option<String>> {
-    // Bricks without copies can stand in for each other, since their folders say which files they have.
     if volume.layout.kind == Kind::Distribute {
-        return Ok(None);
+        // No other brick has the files of this one, so it is not kept down for what cannot be read.
+        return Ok(removed_brick_in(host, volume, brick).await.unwrap_or_default());
     }
     let text = host.text_if_there(&brick_id_file(brick), BRICK_ID_BYTES_MAX).await?;
     let noted = NotedBrick::parse(&text).filter(|noted| is_of_other(noted, volume, brick));
@@ -74,6 +79,24 @@ pub async fn swapped_with(
     let folder =
         host.folder_identity(&brick.path).await.unwrap_or_else(|_| noted.folder.to_owned());
     Ok(is_wrong_for(&noted, volume, brick, &folder).then(|| noted_spec(&noted, volume)))
+}
+
+/// The removed brick whose very folder has come up in the place of another one, in a volume without copies. Bricks that it still has can stand
+/// in for each other, since their folders say which files they have. A folder with which `brick` was added is served too.
+async fn removed_brick_in(
+    host: &dyn Host,
+    volume: &Volume,
+    brick: &Brick,
+) -> io::Result<Option<String>> {
+    let text = host.text_if_there(&brick_id_file(brick), BRICK_ID_BYTES_MAX).await?;
+    let is_removed = |noted: &NotedBrick<'_>| {
+        noted.volume_id == volume.id.to_string() && !volume.bricks.iter().any(|it| is_at(noted, it))
+    };
+    let Some(noted) = NotedBrick::parse(&text).filter(is_removed) else { return Ok(None) };
+    let folder = host.folder_identity(&brick.path).await?;
+    let ran = FolderHistory::read(host, volume, brick).await?;
+    let has_come_up = noted.folder == folder && ran.is_some_and(|it| it.ends_with_other(&folder));
+    Ok(has_come_up.then(|| noted_spec(&noted, volume)))
 }
 
 impl Supervisor {
@@ -111,6 +134,14 @@ impl Supervisor {
         brick: &Brick,
     ) -> Result<(), String> {
         let why = match swapped_with(&*self.host, volume, brick).await {
+            Ok(Some(other)) if volume.layout.kind == Kind::Distribute => {
+                return Err(format!(
+                    "{} has the files of the brick {other}, which was removed from the volume: clients would miss files, or read old \
+                     ones. Mount each disk at its own place, and erase neither before that. If the files are meant to be here: rm {}",
+                    brick.path,
+                    brick_id_file(brick)
+                ));
+            }
             Ok(Some(other)) => format!(
                 "has the files of the brick {other}, and clients would read wrong data from it. Mount each disk at its own place"
             ),
@@ -158,7 +189,8 @@ impl Supervisor {
         let Ok(Some(ran)) = FolderHistory::read(&*self.host, volume, brick).await else {
             return false;
         };
-        ran.has_several()
+        volume.layout.kind == Kind::Replicate
+            && ran.has_several()
             && self.noted_folder(volume, brick).await.is_some_and(|it| ran.has_replaced(&it))
     }
 
