@@ -334,3 +334,22 @@ fn a_member_that_gets_no_large_packets_is_named() {
     field.until("it has caught up", SETTLE, |field| !is_named(field));
     field.agree(&[1, 2, 3]).unwrap();
 }
+
+/// Only the way from the coordination service drops them, so the node passes the checks before a change, and misses the change.
+#[test]
+fn a_member_that_gets_no_changes_gives_mounts_no_former_bricks() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    field.must(1, "volume create v node1:/srv/b/v{1,2,3,4,5,6,7,8} force");
+    field.must(1, "volume start v");
+    let mounts = || {
+        let mount = "mount -t glusterfs node3:/v /mnt/m && umount /mnt/m";
+        field.client.sh(mount).exit == 0
+    };
+    assert!(mounts());
+    field.drop_large_packets_of_service(3, true);
+    field.node(1).sh("timeout 5 gluster volume add-brick v node2:/srv/b/v force");
+    field.until("it is added", SETTLE, |field| field.must(1, "volume info v").contains("node2"));
+    field.until("mounts are refused", SETTLE, |_| !mounts());
+    field.drop_large_packets_of_service(3, false);
+    field.until("it has caught up", SETTLE, |_| mounts());
+}

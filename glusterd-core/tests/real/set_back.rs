@@ -1,9 +1,9 @@
 //! A coordination service that is restored from a backup of its own, or is full: nothing is undone, and it is said.
 
-use super::field::{Backend, Field, Plan, SETTLE};
+use super::field::{Backend, Field, Plan, SETTLE, address};
 use super::forming::bricks;
 use super::operators::finds;
-use super::sandbox::Sandbox;
+use super::sandbox::{Kind, Sandbox};
 use super::service::{ETCD, ETCD_WITH_LIMIT};
 use super::writer::Writer;
 use serde_json::{Value, json};
@@ -369,6 +369,149 @@ fn disks_in_each_others_place_are_not_served() {
             .out
             .contains("/srv/b/newer has the files of the brick node3:/srv/b/new,")
     });
+    writer.end(&field.client);
+}
+
+/// The disk of a removed brick is still in the machine.
+#[test]
+fn a_removed_disk_is_not_served_in_the_place_of_one_that_stays() {
+    let node = Sandbox::started(Kind::Ours);
+    node.must("volume create v replica 2 node1:/srv/b/{a,b} force");
+    node.must("volume start v");
+    let is_noted =
+        "grep -q . /srv/b/a/.glusterfs/brick_id && grep -q . /srv/b/b/.glusterfs/brick_id";
+    node.until("both have run", SETTLE, |node| node.sh(is_noted).exit == 0);
+    node.must("volume remove-brick v replica 1 node1:/srv/b/b force");
+    let restart = |between: &str| {
+        node.must("volume stop v");
+        assert_eq!(node.sh(between).exit, 0);
+        node.gluster("volume start v")
+    };
+    let swap = "cd /srv/b && mv a t && mv b a && mv t b";
+    let refused = restart(swap);
+    assert!(refused.err.contains("node1:/srv/b/b, which was removed"), "{refused:?}");
+    assert_eq!(node.sh("pgrep -c glusterfsd").out, "0\n");
+    assert_eq!(node.sh(swap).exit, 0);
+    node.must("volume start v force");
+    // At another path it comes back on purpose.
+    assert_eq!(node.sh("mv /srv/b/b /srv/b/c").exit, 0);
+    node.must("volume add-brick v node1:/srv/b/c force");
+    assert_eq!(restart("true").exit, 0);
+    assert_eq!(node.sh("pgrep -c glusterfsd").out, "2\n");
+    // Also at one where another folder has run.
+    node.until("it has run", SETTLE, |node| {
+        node.sh("grep -q /srv/b/c /srv/b/c/.glusterfs/brick_id").exit == 0
+    });
+    node.must("volume add-brick v node1:/srv/b/d force");
+    node.until("it has run", SETTLE, |node| node.path("/srv/b/d/.glusterfs/brick_id").exists());
+    node.must("volume remove-brick v node1:/srv/b/{c,d} force");
+    node.until("they have ended", SETTLE, |node| node.sh("pgrep -c glusterfsd").out == "1\n");
+    assert_eq!(node.sh("cd /srv/b && mv d former && mv c d").exit, 0);
+    node.must("volume add-brick v node1:/srv/b/d force");
+    assert_eq!(node.sh("pgrep -c glusterfsd").out, "2\n");
+}
+
+/// A machine has got the address of one that is off, and both have the same brick path.
+#[test]
+fn no_brick_is_served_at_the_address_of_another_one() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let writer = Writer::begin(&field.client);
+    field.cut_power(3);
+    field.lend_address(3, 2, true);
+    let asked = format!("Clients ask at {} for the brick /srv/b/v", address(3));
+    let at_brick = format!("ss -Htnp state established src {} | grep -c glusterfsd", address(3));
+    field.until("clients have come to that address", SETTLE, |field| {
+        assert_eq!(field.node(2).sh(&at_brick).out, "0\n", "one brick counts as two copies");
+        field.node(2).log_tail().contains(&asked)
+    });
+    assert_eq!(field.client.sh("echo later | timeout 20 tee /mnt/m/probe").exit, 0);
+    field.lend_address(3, 2, false);
+    field.start(3);
+    field.until("the third copy is healed", SETTLE, |field| {
+        field.gluster(1, "volume heal v");
+        field.node(3).sh("cat /srv/b/v/probe").out == "later\n"
+    });
+    writer.end(&field.client);
+}
+
+const WORKDIR: &str = "/var/lib/glusterd";
+
+/// In a pool of two, the only master's file system has a snapshot from before two changes. Such a snapshot keeps the very files.
+fn master_with_a_snapshot() -> Field {
+    let field = Field::pool(Plan::of(Backend::Local, 2), 2);
+    field.must(1, "volume create v replica 2 node{1,2}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let follower_has = |mark: &str| {
+        field.must(1, &format!("volume set v user.mark {mark}"));
+        let look = format!("grep -qa {mark} {WORKDIR}/coordination/local/store.redb");
+        field.until("the follower has it", SETTLE, |field| field.node(2).sh(&look).exit == 0);
+    };
+    follower_has("earlier-mark");
+    field.node(1).end("TERM");
+    let snapshot = format!("cd {WORKDIR} && mkdir .saved && mv * .saved && cp -a .saved/* .");
+    assert_eq!(field.node(1).sh(&snapshot).exit, 0);
+    field.start(1);
+    field.agree(&[1, 2]).unwrap();
+    field.must(1, "volume set all cluster.server-quorum-ratio 60%");
+    follower_has("later-mark");
+    field.kill(1);
+    let set_back = format!("cd {WORKDIR} && rm -r * && mv .saved/* . && rmdir .saved");
+    assert_eq!(field.node(1).sh(&set_back).exit, 0);
+    field
+}
+
+fn has_later_changes(field: &Field, node: usize) -> bool {
+    field.gluster(node, "volume info v").out.contains("later-mark")
+        && field.gluster(node, "volume get all cluster.server-quorum-ratio").out.contains("60")
+}
+
+#[test]
+fn a_master_that_was_set_back_without_a_boot_gets_its_changes_back() {
+    let field = master_with_a_snapshot();
+    let writer = Writer::begin(&field.client);
+    field.start(1);
+    field.until("it has them", SETTLE, |field| has_later_changes(field, 1));
+    field.agree(&[1, 2]).unwrap();
+    writer.end(&field.client);
+}
+
+/// It leads in the same term as before, as one does that goes on from a snapshot of its memory.
+#[test]
+fn a_master_that_has_gone_on_from_an_earlier_state_is_not_followed() {
+    let field = master_with_a_snapshot();
+    let bricks = || field.each(&[1, 2], |node| field.node(node).sh("pgrep -x glusterfsd").out);
+    let (writer, ran) = (Writer::begin(&field.client), bricks());
+    let signal = |name: &str| field.node(2).sh(&format!("pkill -{name} -x glusterd"));
+    signal("STOP");
+    field.start(1);
+    signal("CONT");
+    let says = |part: &str| {
+        field.until(part, SETTLE, |field| field.node(2).sh("glusterd health").out.contains(part));
+    };
+    says("was set back");
+    assert!(has_later_changes(&field, 2));
+    for node in [1, 2] {
+        field.node(node).end("TERM");
+        field.start(node);
+    }
+    let kept = field.node(2).sh("glusterd coordinator keep files --yes");
+    assert_eq!(kept.out, "Done.\n", "{kept:?}\n{}", field.logs());
+    field.until("the master has them", SETTLE, |field| has_later_changes(field, 1));
+    says("store-diverged");
+    field.node(2).end("TERM");
+    let aside = format!("mv {WORKDIR}/coordination/local/store.redb /run");
+    assert_eq!(field.node(2).sh(&aside).exit, 0);
+    field.start(2);
+    field.until("a change", SETTLE, |field| {
+        field.gluster(2, "volume set v user.a new-mark").exit == 0
+    });
+    let look = format!("grep -qa new-mark {WORKDIR}/coordination/local/store.redb");
+    field.until("it follows again", SETTLE, |field| field.node(2).sh(&look).exit == 0);
+    assert_eq!(bricks(), ran);
     writer.end(&field.client);
 }
 

@@ -222,6 +222,11 @@ impl Field {
         self.wires.drop_large_packets(node, is_on);
     }
 
+    /// The same for those with more than 1,400 bytes that come from the coordination service.
+    pub fn drop_large_packets_of_service(&self, node: usize, is_on: bool) {
+        self.wires.drop_large_packets_from(CENTER, node, is_on);
+    }
+
     /// From now on the node receives no more than so many kilobits a second.
     pub fn narrow(&self, node: usize, kilobits: u32) {
         self.wires.narrow(node, kilobits);
@@ -364,6 +369,14 @@ impl Field {
             copy.arg(machine.path("/var/lib/glusterd")).arg(&to);
             let _ = copy.status();
         }
+    }
+
+    /// `node` gets the address of the node `of` besides its own, or gives it back.
+    pub fn lend_address(&self, of: usize, node: usize, is_lent: bool) {
+        let verb = if is_lent { "add" } else { "del" };
+        let done = self.node(node).sh(&format!("ip addr {verb} {}/32 dev eth0", address(of)));
+        assert_eq!(done.exit, 0, "{done:?}");
+        self.wires.route_address(of, is_lent.then_some(node));
     }
 
     /// Takes [`FLOATING`] from whoever has it, as CTDB and keepalived do.

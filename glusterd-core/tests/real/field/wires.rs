@@ -98,6 +98,15 @@ impl Wires {
         assert_eq!(done.exit, 0, "{done:?}");
     }
 
+    /// Leads the address of one machine to another one, or no longer.
+    pub fn route_address(&self, of: usize, to: Option<usize>) {
+        let done = self.router.sh(&match to {
+            Some(to) => format!("ip route add {}/32 via {}", address(of), address(to)),
+            None => format!("ip route del {}/32", address(of)),
+        });
+        assert_eq!(done.exit, 0, "{done:?}");
+    }
+
     pub fn cut_off(&self, number: usize) {
         let done = self.router.sh(&format!(
             "ip rule add pref 10 from 10.9.{number}.0/24 blackhole && \
@@ -128,6 +137,17 @@ impl Wires {
             true => format!("tc qdisc add dev w{number} root tbf rate 100mbit burst 700 limit 1m"),
             false => format!("tc qdisc del dev w{number} root"),
         });
+        assert_eq!(done.exit, 0, "{done:?}");
+    }
+
+    /// The same for those with more than 1,400 bytes that come from one machine.
+    pub fn drop_large_packets_from(&self, from: usize, number: usize, is_on: bool) {
+        let (from, to, verb) = (address(from), address(number), if is_on { "add" } else { "del" });
+        let done = self.router.sh(&format!(
+            "ip rule {verb} pref 20 iif lo to {from} blackhole && \
+             ip route {verb} {to} dev w{number} mtu lock 1400 table 7 && \
+             ip rule {verb} pref 20 from {from} to {to} table 7"
+        ));
         assert_eq!(done.exit, 0, "{done:?}");
     }
 
