@@ -89,8 +89,7 @@ impl Takeover {
 
     /// The records of a pool in which `node` is alone and has no volumes; `None`: it is not.
     async fn left_behind(&self, pool: Pool, node: NodeId) -> Result<Option<Vec<(Key, Version)>>> {
-        let listed =
-            self.store.coordinator().list(&pool.prefix(), ReadOpts::default()).await?.entries;
+        let listed = self.store.sample_records(pool, node).await?;
         let is_free = listed.iter().all(|entry| match pool.holds(&entry.key) {
             RecordKind::Volume => false,
             RecordKind::Peer => entry.key == pool.peer(node),

@@ -90,7 +90,7 @@ async fn is_in_use(store: &Store, node: NodeId) -> Result<bool> {
         Ok(said) if said.pool != store.pool() => said.pool,
         _ => return Ok(true),
     };
-    let has = coordinator.list(&pool.prefix(), ReadOpts::default()).await?.entries;
+    let has = store.sample_records(pool, node).await?;
     let counts = |kind| matches!(kind, RecordKind::Peer | RecordKind::Volume);
     Ok(has.iter().any(|entry| counts(pool.holds(&entry.key))))
 }

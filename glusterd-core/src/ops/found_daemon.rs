@@ -6,7 +6,7 @@ use crate::model::NodeId;
 use crate::rpc::join::LookRsp;
 use crate::store::keys::{self, RecordKind};
 use crate::store::{Adoption, Pool, Store};
-use coord_api::{CoordinatorExt, Key, ReadOpts, Version};
+use coord_api::{Key, Version};
 use std::net::IpAddr;
 
 /// What a daemon elsewhere says of itself, enough to refuse it.
@@ -57,9 +57,8 @@ async fn look_at(store: &Store, all: Vec<Registered>) -> coord_api::Result<Vec<F
     for registered in all {
         let node = registered.node();
         let Some((pool, member)) = store.place_of(node).await? else { continue };
-        let listed = store.coordinator().list(&pool.prefix(), ReadOpts::default()).await?;
-        let of_kind =
-            |kind: RecordKind| listed.entries.iter().filter(move |e| pool.holds(&e.key) == kind);
+        let listed = store.sample_records(pool, node).await?;
+        let of_kind = |kind: RecordKind| listed.iter().filter(move |e| pool.holds(&e.key) == kind);
         found.push(FoundDaemon {
             node: node.0,
             pool: pool.0,
@@ -67,11 +66,7 @@ async fn look_at(store: &Store, all: Vec<Registered>) -> coord_api::Result<Vec<F
             member: member.0,
             peers: of_kind(RecordKind::Peer).filter(|e| e.key != pool.peer(node)).count(),
             volumes: of_kind(RecordKind::Volume).count(),
-            records: listed
-                .entries
-                .iter()
-                .map(|e| (e.key.name().to_owned(), e.version.0))
-                .collect(),
+            records: listed.iter().map(|e| (e.key.name().to_owned(), e.version.0)).collect(),
         });
     }
     Ok(found)

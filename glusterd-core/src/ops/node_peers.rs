@@ -12,7 +12,7 @@ use crate::model::{NodeId, Refusal, daemon_port};
 use crate::rpc::join::LookRsp;
 use crate::store::View;
 use crate::store::keys::{self, RecordKind};
-use coord_api::{CoordinatorExt, ErrorKind, ReadOpts, Txn};
+use coord_api::{ErrorKind, Txn};
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -267,7 +267,7 @@ impl LocalNode {
         let Some((pool, version)) = place.filter(|(pool, _)| *pool != self.store.pool()) else {
             return Ok(());
         };
-        let left = coordinator.list(&pool.prefix(), ReadOpts::default()).await?.entries;
+        let left = self.store.sample_records(pool, node).await?;
         let is_in_use = |kind: RecordKind| matches!(kind, RecordKind::Peer | RecordKind::Volume);
         if left.iter().any(|entry| is_in_use(pool.holds(&entry.key))) {
             return Ok(());

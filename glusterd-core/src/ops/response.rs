@@ -344,10 +344,10 @@ pub struct FoundDaemon {
     pub op_version_max: u32,
     /// Version of its member record.
     pub member: [u64; 3],
-    /// Other members of its pool.
+    /// Other members of its pool. Unless this and `volumes` are both 0, either may be too low.
     pub peers: usize,
     pub volumes: usize,
-    /// Everything of its pool: names and versions.
+    /// Names and versions of its pool's records: all of them if it is alone and has no volumes.
     pub records: Vec<(String, [u64; 3])>,
 }
 

@@ -1,10 +1,10 @@
-//! Which pool a node belongs to.
+//! Which pool a node belongs to, and whether it is alone there.
 
 use super::keys::{self, Pool};
 use super::live::Store;
 use super::records::{self, MemberRecord};
 use crate::model::NodeId;
-use coord_api::{CoordinatorExt, ReadOpts, Result, Version};
+use coord_api::{CoordinatorExt, Entry, ReadOpts, Result, Version};
 
 impl Store {
     /// Where a node belongs, by the record that says so.
@@ -17,5 +17,23 @@ impl Store {
             let member = records::decode::<MemberRecord>(&entry.value).ok()?;
             Some((member.pool, entry.version))
         }))
+    }
+
+    /// All records of a pool that has no volume and no member but `node`. Of any other pool it may be only some that show this:
+    /// all of them would not pass a narrow link in time.
+    ///
+    /// # Errors
+    /// As of reading.
+    pub async fn sample_records(&self, pool: Pool, node: NodeId) -> Result<Vec<Entry>> {
+        let (coordinator, opts) = (self.coordinator(), ReadOpts::default());
+        let (peers, _) = coordinator.list_page(&pool.peers_prefix(), None, 2, opts).await?;
+        if peers.entries.iter().any(|entry| entry.key != pool.peer(node)) {
+            return Ok(peers.entries);
+        }
+        let (volumes, _) = coordinator.list_page(&pool.volumes_prefix(), None, 1, opts).await?;
+        if !volumes.entries.is_empty() {
+            return Ok(volumes.entries);
+        }
+        Ok(coordinator.list(&pool.prefix(), opts).await?.entries)
     }
 }

@@ -102,12 +102,16 @@ fn a_client_catches_up_behind_a_narrow_link() {
 
 #[test]
 fn a_node_catches_up_with_etcd_behind_a_narrow_link() {
-    check_node_catches_up_behind_a_narrow_link(Backend::Etcd, 2, NARROW_KILOBITS);
+    let field = check_node_catches_up_behind_a_narrow_link(Backend::Etcd, 2, NARROW_KILOBITS);
+    // To know who has that name, it need not read the whole pool again.
+    field.must(2, "peer probe other1");
 }
 
 #[test]
 fn a_node_catches_up_with_zookeeper_behind_a_narrow_link() {
-    check_node_catches_up_behind_a_narrow_link(Backend::ZooKeeper, 2, NARROW_KILOBITS);
+    let field = check_node_catches_up_behind_a_narrow_link(Backend::ZooKeeper, 2, NARROW_KILOBITS);
+    // To know who has that name, it need not read the whole pool again.
+    field.must(2, "peer probe other1");
 }
 
 #[test]
