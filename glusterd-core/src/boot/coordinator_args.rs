@@ -59,6 +59,9 @@ pub enum CoordinatorCommand {
         /// Instead of the one that this node belongs to, or that alone has volumes
         #[arg(long, value_name = "UUID")]
         pool: Option<Uuid>,
+        /// Also from a service that the pool has left or this node does not follow, and over the backup of another pool
+        #[arg(long)]
+        force: bool,
     },
     /// Writes a dump's records into a service; the pool's daemons must be stopped
     Restore {
@@ -174,7 +177,8 @@ mod tests {
         check("copy local: zk://h/p", copy(None, false));
         let pool = Uuid::from_u128(1);
         check(&format!("copy --replace local: zk://h/p --pool={pool}"), copy(Some(pool), true));
-        let dump = |file| CoordinatorCommand::Dump { url: from.clone(), file, pool: None };
+        let dump =
+            |file| CoordinatorCommand::Dump { url: from.clone(), file, pool: None, force: false };
         check("dump local:", dump(None));
         check("dump local: /x", dump(Some("/x".into())));
         let (file, url) = ("/x".into(), to.clone());

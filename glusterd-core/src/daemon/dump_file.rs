@@ -3,7 +3,6 @@
 use anyhow::ensure;
 use std::fs;
 use std::io::{Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 /// Bytes a dump may have. Each snapshot has its volume's bricks and quota limits, and a volume may have hundreds.
@@ -15,17 +14,25 @@ const DUMP_MAX: u64 = 2 << 30;
 /// # Errors
 /// It cannot be written.
 pub fn save(path: &Path, text: &str) -> std::io::Result<()> {
-    let mut fresh = path.as_os_str().to_owned();
-    fresh.push(".new");
-    // One left over keeps whatever mode it has, so it must not be written to.
-    match fs::remove_file(&fresh) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&fresh)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&fresh, path)
+    let folder = path.parent().filter(|it| *it != Path::new("")).unwrap_or(Path::new("."));
+    // Several nodes may save to one shared folder at the same time.
+    let mut fresh = tempfile::Builder::new().prefix(".glusterd-dump.").tempfile_in(folder)?;
+    fresh.write_all(text.as_bytes())?;
+    fresh.as_file().sync_all()?;
+    fresh.persist(path)?;
+    fs::File::open(folder)?.sync_all()
+}
+
+/// [`save`] would replace a link, a device or a pipe, and write nothing to it.
+///
+/// # Errors
+/// Something else than a regular file is at `path`.
+pub fn refuse_special_file(path: &Path) -> anyhow::Result<()> {
+    ensure!(
+        fs::symlink_metadata(path).ok().is_none_or(|about| about.is_file()),
+        "it is no regular file. Of a link name the target; without a file the dump is printed"
+    );
+    Ok(())
 }
 
 /// # Errors

@@ -15,6 +15,7 @@ mod claims;
 mod decision;
 mod differences;
 mod doubts;
+mod dump;
 mod dump_file;
 mod file_systems;
 mod first_use;

@@ -4,11 +4,10 @@
 //! daemons of the pool run.
 
 use super::answer::CommandAnswer;
-use super::ask::{RunningDaemon, begin, renew_authority};
+use super::ask::{begin, renew_authority};
 use super::backends::OpenUrl;
 use super::check::check;
 use super::decision::{Consent, keep};
-use super::dump_file::save;
 use super::force::{force_new_quorum, nobody_else_runs};
 use super::machine::machine;
 use super::status::status;
@@ -23,7 +22,6 @@ use anyhow::{Context, bail, ensure};
 use coord_api::{Coordinator, ErrorKind, without_parameters};
 use serde_json::json;
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -52,8 +50,8 @@ pub async fn relocate(
             ensure!(from != to, "{from} would be copied to itself");
             return desk.copy(&from, &to, pool, replace).await;
         }
-        CoordinatorCommand::Dump { url, file, pool } => {
-            return desk.dump(&url, file.as_deref(), pool).await;
+        CoordinatorCommand::Dump { url, file, pool, force } => {
+            return desk.dump(&url, file.as_deref(), pool, force).await;
         }
         CoordinatorCommand::Restore { file, url, flags } => {
             return desk.restore(&file, &url, flags).await;
@@ -148,52 +146,9 @@ impl Relocation {
         Ok(CommandAnswer { text, fields })
     }
 
-    async fn dump(
-        &self,
-        url: &str,
-        file: Option<&Path>,
-        pool: Option<Uuid>,
-    ) -> anyhow::Result<CommandAnswer> {
-        let in_use = without_parameters(&self.settings.coordinator.url);
-        // A job that saves the pool every night would save the same old records for ever.
-        ensure!(
-            url != LOCAL || in_use == LOCAL,
-            "this node uses {in_use}: dump that. The store that it has left is read with \
-             GLUSTERD_COORDINATOR__URL={LOCAL} in the environment"
-        );
-        let records = match self.running(url).await? {
-            Some(daemon) => Records::from_json(&daemon.dump(pool).await?)?,
-            None => {
-                let service = self.open(url).await?;
-                let records = service.read_whole(self.choose(&service, pool).await?).await?;
-                service.close().await;
-                records
-            }
-        };
-        let (pool, text) = (records.pool, records.to_json());
-        let Some(path) = file.filter(|path| *path != Path::new("-")) else {
-            return Ok(CommandAnswer { fields: serde_json::from_str(&text)?, text });
-        };
-        save(path, &text).with_context(|| path.display().to_string())?;
-        let (count, path) = (records.values.len(), path.display().to_string());
-        Ok(CommandAnswer {
-            text: format!("pool {}: {count} records in {path}\n", pool.0),
-            fields: json!({"pool": pool.0, "records": count, "file": path}),
-        })
-    }
-
-    /// The daemon that has the built-in store open, if that is what the URL names.
-    async fn running(&self, url: &str) -> anyhow::Result<Option<RunningDaemon>> {
-        if url != LOCAL {
-            return Ok(None);
-        }
-        let Some(daemon) = RunningDaemon::find(&self.settings).await? else { return Ok(None) };
-        Ok((daemon.status().await?.url == LOCAL).then_some(daemon))
-    }
-
     /// The pool that was named; or this node's; or the only one that has volumes or peers. What nodes
     /// had before they came into a pool stays behind without either.
-    async fn choose(
+    pub(super) async fn choose(
         &self,
         service: &NamedService<'_>,
         named: Option<Uuid>,
@@ -316,7 +271,7 @@ impl NamedService<'_> {
         generation(&*self.store, pool).await.with_context(|| self.url.to_owned())
     }
 
-    async fn read_whole(&self, pool: Pool) -> anyhow::Result<Records> {
+    pub(super) async fn read_whole(&self, pool: Pool) -> anyhow::Result<Records> {
         Records::read_whole(&*self.store, pool).await.with_context(|| self.url.to_owned())
     }
 
@@ -345,6 +300,7 @@ mod tests {
     use futures_util::FutureExt;
     use futures_util::future::BoxFuture;
     use std::fs;
+    use std::path::Path;
 
     fn open(
         _: Settings,
@@ -492,6 +448,8 @@ mod tests {
         fs::write(work.path().join("coordination/pool.info"), noted).unwrap();
         let key = format!("peer.{node}");
         fill("members", 5, &[("global", "g"), (&key, &peer(node, "h"))]).await;
+        let dump = work.path().join("dump").display().to_string();
+        run(&format!("dump mem://members {dump}")).await.unwrap();
         for (target, command) in [
             ("members-copy", "copy mem://members mem://members-copy"),
             ("members-restore", "restore DUMP mem://members-restore"),
@@ -500,8 +458,6 @@ mod tests {
             let store = Mem::named(target).connect("");
             let former = Pool(Uuid::from_u128(6));
             set_members(&*store, former, &[node, other].into()).await.unwrap();
-            let dump = work.path().join("dump").display().to_string();
-            run(&format!("dump mem://members {dump}")).await.unwrap();
             run_in(work.path(), &command.replace("DUMP", &dump)).await.unwrap();
             assert_eq!(pool_of(target, node).await, Some(pool), "{target}");
             assert_eq!(pool_of(target, other).await, Some(pool), "{target}: this node");

@@ -36,6 +36,11 @@ const LOST_FILES: &str = "nothing has been changed. This node has lost its files
                           hidden from them. If another node still has its files, restore there; or, if the pool works, only \
                           probe this node from it. If all nodes have lost their files, restore again with --force";
 
+/// Why a node with peers or volumes does not go over to a pool without any.
+const EMPTY_BACKUP: &str = "nothing has been changed. The backup is of another pool than this node's, and has neither peers nor \
+                            volumes: it may have been made on a node that had lost its files. Look for an earlier one, also in \
+                            coordination/dumps on each node. --force restores it all the same";
+
 /// The pool's nodes with their names.
 type NodeNames = BTreeMap<NodeId, BTreeSet<String>>;
 
@@ -65,6 +70,7 @@ impl Relocation {
         let mut kept = self.keep_what_runs(&mut records, is_own_pool).await?;
         if !force && node.is_some() {
             ensure!(!kept.has_lost_files || nodes.len() <= 1, LOST_FILES);
+            ensure!(kept.has_lost_files || is_own_pool || !nodes.is_empty(), EMPTY_BACKUP);
             let used = without_parameters(self.settings.coordinator.url.as_str());
             ensure!(!replace || used == without_parameters(url), not_in_use(url, used));
         }

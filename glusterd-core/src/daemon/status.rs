@@ -166,6 +166,7 @@ mod tests {
             version: "1".to_owned(),
             changes: reason.is_none(),
             reason: reason.map(str::to_owned),
+            held: false,
             in_memory: false,
             servers: vec![
                 server("a", true, true),

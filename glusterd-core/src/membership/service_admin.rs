@@ -34,6 +34,9 @@ pub struct ServiceStatus {
     pub changes: bool,
     /// Why it cannot be changed.
     pub reason: Option<String>,
+    /// Whether the daemon does not follow the service, for that reason. What the service has may not count then.
+    #[serde(default)]
+    pub held: bool,
     /// Whether the servers write nothing to disks: all is lost when all of them have stopped.
     #[serde(default)]
     pub in_memory: bool,
@@ -109,6 +112,7 @@ impl ServiceStatus {
             version: info.server_version,
             changes: reason.is_none(),
             reason,
+            held: false,
             in_memory: info.in_memory,
             servers: info.members.into_iter().map(server).collect(),
             revision: None,
@@ -152,6 +156,7 @@ impl ServiceAdmin {
         let info = self.store.coordinator().info();
         let status = ServiceStatus {
             revision,
+            held: matches!(*self.store.readiness().borrow(), Readiness::Held(_)),
             members: view.peers.values().map(member).collect(),
             pools,
             ..ServiceStatus::new(&self.url, info, self.reason(full), |name| called(&view, name))

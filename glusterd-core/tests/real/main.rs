@@ -10,6 +10,7 @@ mod api_features;
 mod arrival;
 mod asked;
 mod at_once;
+mod backup_jobs;
 mod boot;
 mod borders;
 mod browser;

@@ -349,6 +349,11 @@ fn a_pool_moves() {
             to == "local:",
             "the store that was left is no backup: {saved:?}"
         );
+        // Nor is it where the job lacks the daemon's settings.
+        let job = format!("GLUSTERD_COORDINATOR__URL=local: glusterd coordinator dump '{at}'");
+        let saved = sandbox.sh(&job);
+        assert!(saved.exit != 0 && saved.err.contains("--force saves it"), "{at}: {saved:?}");
+        assert_eq!(sandbox.sh(&format!("{job} --force")).exit, 0, "{at}");
         at = to;
     }
 
