@@ -45,7 +45,7 @@ pub use consensus::config::ElectionTiming;
 pub use consensus::disk::DiskFaults;
 pub use membership::{
     ForcedStore, Invitation, KnownMasters, LocalBackend, LocalConfig, LocalStore, StoreMember,
-    StoreMembership, StoreProblem, force_new_quorum, is_known_to_others, is_sole_master, offline,
-    preview_new_quorum,
+    StoreMembership, StoreProblem, force_new_quorum, is_known_to_others, is_sole_master,
+    is_store_file, offline, preview_new_quorum,
 };
 pub use transport::shared_port::SharedPort;

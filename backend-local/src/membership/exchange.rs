@@ -32,6 +32,14 @@ const BEFORE: &str = "before";
 const MOVED: &str = "moved";
 const DISCARD: &str = "discard";
 
+/// Whether the store keeps a file or folder of this name in its directory. Its lock is none of them.
+pub fn is_store_file(name: &str) -> bool {
+    let name = name.strip_suffix(".new").unwrap_or(name);
+    let beside =
+        [KEY_FILE, DECIDED, BEFORE, "address", "marker", "offline", "probe", "snapshot.orphan"];
+    NAMES.contains(&name) || beside.contains(&name)
+}
+
 /// Makes an empty folder for the new files.
 ///
 /// # Errors

@@ -21,6 +21,7 @@ mod store_membership;
 mod votes;
 
 pub use config::{KnownMasters, LocalConfig};
+pub use exchange::is_store_file;
 pub use forced::{
     ForcedStore, force_new_quorum, is_known_to_others, is_sole_master, preview_new_quorum,
 };

@@ -20,6 +20,7 @@ mod dump_file;
 mod file_systems;
 mod first_use;
 mod force;
+mod former_store;
 mod http;
 mod last_addresses;
 mod later_files;

@@ -1,5 +1,6 @@
 //! The built-in store as the other modules see it.
 
+use super::former_store::{is_being_set_aside, set_aside};
 use super::machine::machine;
 use crate::boot::Settings;
 use crate::membership::{Identity, OwnStore, note_store_owner, store_owner};
@@ -8,14 +9,7 @@ use async_trait::async_trait;
 use backend_local::{Invitation, LocalConfig, StoreMembership, StoreProblem, is_known_to_others};
 use coord_api::{CarriedRecords, Error, ErrorKind, Result};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::io;
-use std::path::Path;
 use std::time::Duration;
-
-/// Tries to lock, as often as the store itself does for a daemon that is just ending.
-const LOCK_TRIES: usize = 100;
-const LOCK_PAUSE: Duration = Duration::from_millis(20);
 
 /// Opens this node's store. One that is another node's is moved away first: the machine or its files were copied, or its uuid was
 /// given up. `patience`: for the other masters.
@@ -29,7 +23,7 @@ pub async fn open_own_store(
     patience: Duration,
 ) -> Result<StoreMembership> {
     let host = machine(settings);
-    let mut is_foreign = identity.is_new;
+    let mut is_foreign = identity.is_new || is_being_set_aside(&config.dir);
     if let Some(owner) = store_owner(&host).await.filter(|it| !is_foreign && *it != identity.node) {
         is_foreign = is_known_to_others(&config).await.unwrap_or(true);
         if is_foreign {
@@ -42,34 +36,14 @@ pub async fn open_own_store(
     }
     if is_foreign {
         let moved = set_aside(&config.dir).await;
-        moved.map_err(|error| Error::none(ErrorKind::Internal).because(error))?;
+        moved.map_err(|error| {
+            let why = format!("{} cannot be moved to 'former': {error}", config.dir.display());
+            Error::none(ErrorKind::Internal).because(why)
+        })?;
     }
     let own = StoreMembership::open(config, patience).await?;
     note_store_owner(&host, identity.node).await;
     Ok(own)
-}
-
-/// The last store that was moved away is kept beside the directory, as `former`.
-///
-/// # Errors
-/// As the system says. A store that another daemon has open stays, which is no error here.
-async fn set_aside(store: &Path) -> io::Result<()> {
-    let lock = match File::open(store.join("lock")) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        opened => opened?,
-    };
-    for _ in 0..LOCK_TRIES {
-        if lock.try_lock().is_err() {
-            tokio::time::sleep(LOCK_PAUSE).await;
-            continue;
-        }
-        let former = store.with_file_name("former");
-        match std::fs::remove_dir_all(&former) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => return std::fs::rename(store, former),
-        }
-    }
-    Ok(())
 }
 
 #[async_trait]

@@ -9,6 +9,7 @@ use super::backends::OpenUrl;
 use super::check::check;
 use super::decision::{Consent, keep};
 use super::force::{force_new_quorum, nobody_else_runs};
+use super::former_store::{is_being_set_aside, set_aside};
 use super::machine::machine;
 use super::status::status;
 use crate::boot::{CoordinatorCommand, Settings};
@@ -43,6 +44,12 @@ pub async fn relocate(
     open: OpenUrl,
 ) -> anyhow::Result<CommandAnswer> {
     set_daemon_port(settings.listen_port);
+    let writes =
+        matches!(command, CoordinatorCommand::Copy { .. } | CoordinatorCommand::Restore { .. });
+    // The daemon's next start would remove what is written there.
+    if writes && is_being_set_aside(&settings.store_folder()) {
+        set_aside(&settings.store_folder()).await.context("a former built-in store")?;
+    }
     let desk = Relocation { settings, open };
     let text = match command {
         CoordinatorCommand::Status => return status(&desk.settings, open).await,

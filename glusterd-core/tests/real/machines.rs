@@ -1,6 +1,7 @@
 //! What happens to machines: files that are lost, stores that are set back, copies of whole machines.
 
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::former_bricks::must;
 use super::sandbox::{Kind, Sandbox};
 
 const INFO: &str = "/var/lib/glusterd/glusterd.info";
@@ -141,6 +142,49 @@ fn copies_of_an_image_become_a_pool() {
     field.until("three members", SETTLE, |field| {
         field.all().all(|node| members(field, node) == 3 && field.connected(node) == 2)
     });
+}
+
+/// The folder of the store cannot be renamed: it lies in an image's lower layer, behind a link, or is a disk of its own.
+#[test]
+fn unused_nodes_start_again_wherever_their_stores_lie() {
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    let (work, store) = ("/var/lib/glusterd", "/var/lib/glusterd/coordination/local");
+    must(
+        field.node(2),
+        &format!("mkdir -p {work}/coordination /run/disk && ln -s /run/disk {store}"),
+    );
+    must(field.node(3), &format!("mkdir -p {store} && mount -t tmpfs disk {store}"));
+    for node in field.all() {
+        field.start(node);
+        field.must(node, "volume list");
+        field.node(node).end("TERM");
+    }
+    must(
+        field.node(1),
+        &format!(
+            "mkdir /run/upper /run/work && cp -a {work} /run/lower && \
+             mount -t overlay -o lowerdir=/run/lower,upperdir=/run/upper,workdir=/run/work,redirect_dir=off image {work}"
+        ),
+    );
+    field.all().for_each(|node| field.start(node));
+    field.form_pool(3);
+    field.await_masters();
+    must(field.node(2), &format!("test -L {store} && test -s /run/disk/owner"));
+    // Nothing of a master's store stays for the next one.
+    let node = field.node(2);
+    node.end("TERM");
+    must(
+        node,
+        &format!(
+            "echo kept > /run/disk/other; rm -r {INFO} {work}/peers/*; ls /run/disk | grep -vx -e lock -e other > /run/names"
+        ),
+    );
+    field.start(2);
+    must(
+        node,
+        &format!("ls {work}/coordination/former | cmp - /run/names && test -s /run/disk/other"),
+    );
+    assert_eq!(members(&field, 2), 1);
 }
 
 /// Copies of a machine that has a uuid: one is given a new one as how-tos say, one is not.
