@@ -1,16 +1,21 @@
 //! Whole files, read and written by blocking calls.
 
+use std::ffi::OsStr;
 use std::fs::{DirBuilder, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 use uuid::Uuid;
+use uuid::fmt::Hyphenated;
 
 /// The kernel's own bound (XATTR_SIZE_MAX).
 const XATTR_BYTES_MAX: usize = 64 << 10;
 /// Entries of one folder that are listed; ours hold one per volume or brick.
 const ENTRIES_MAX: usize = 100_000;
+/// How the name of an entry begins that others could write to. A uuid follows, and the beginning of its former name.
+const RENAMED: &str = "not-roots.";
+const KEPT_NAME_BYTES_MAX: usize = 200;
 
 /// The names in a folder, in byte order.
 pub(super) fn list(path: &str) -> io::Result<Vec<String>> {
@@ -90,12 +95,30 @@ pub fn make_folder_of_root(path: &Path) -> io::Result<()> {
         // Others can also move something of root's here that they may write to.
         let about = entry.metadata()?;
         if about.uid() != 0 || !about.is_symlink() && about.mode() & 0o022 != 0 {
-            let (entry, aside) = (entry.path(), path.join(format!("not-roots.{}", Uuid::new_v4())));
+            let aside = format!("{RENAMED}{}{}", Uuid::new_v4(), ending(&entry.file_name()));
+            let (entry, aside) = (entry.path(), path.join(aside));
             tracing::warn!(entry = %entry.display(), aside = %aside.display(), "others have made it or can write to it, so it is renamed");
             std::fs::rename(entry, aside)?;
         }
     }
     Ok(())
+}
+
+/// Where [`make_folder_of_root`] has put an entry that was at `path`, if it has.
+pub fn renamed_entry(path: &Path) -> Option<PathBuf> {
+    let (folder, ending) = (path.parent()?, ending(path.file_name()?));
+    let is_it = |name: &String| {
+        let rest = name.strip_prefix(RENAMED);
+        rest.and_then(|rest| rest.get(Hyphenated::LENGTH..)) == Some(&ending)
+    };
+    Some(folder.join(list(folder.to_str()?).ok()?.into_iter().find(is_it)?))
+}
+
+/// What a renamed entry keeps of its name. Nobody may prevent the renaming by a name that is too long.
+fn ending(name: &OsStr) -> String {
+    let name = name.to_string_lossy();
+    let fits = |(at, it): &(usize, char)| at + it.len_utf8() <= KEPT_NAME_BYTES_MAX;
+    format!(".{}", String::from_iter(name.char_indices().take_while(fits).map(|(_, it)| it)))
 }
 
 /// Removes a folder with all that is in it, on its own file system; one that is not there is fine. Users of a volume can nest

@@ -56,7 +56,7 @@ pub use client_mounts::ClientMount;
 pub use dirs::{Dirs, LOG_DEFAULT, RUN_DEFAULT, SHARED_STORAGE_BRICK, STORE_FOLDER, WORK_DEFAULT};
 pub use error_text::reason;
 pub use event::{OperatorEvent, ServiceName};
-pub use files::{is_roots_alone, make_folder_of_root};
+pub use files::{is_roots_alone, make_folder_of_root, renamed_entry};
 pub use filters::VolfileFilters;
 pub use former_files::{
     BRICK_ID_BYTES_MAX, BRICK_ID_FILE, FILES_ARE_CURRENT, FormerContents, NotedBrick,

@@ -9,6 +9,7 @@ use super::backups::are_restored;
 use super::beside_info::{ChangedBesideInfo, digest, session_text};
 use super::disk;
 use super::tree::{Mirror, Report};
+use crate::host::renamed_entry;
 use crate::model::{
     NodeId, ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeId, utf8_or_latin1,
 };
@@ -120,15 +121,24 @@ pub fn as_files_say(
     Some(ReplicationSession { state, settings: settings(conf), ..session.clone() })
 }
 
-/// `conf` and `status`: the files of stock's daemon on a node with bricks.
+/// `conf` and `status`: the files of stock's daemon in `folder`, on a node with bricks.
 ///
 /// # Errors
-/// `conf` is empty, and a monitor may have run, which writes to it. With the default settings a session could delete files at the other site.
-fn unless_lost(conf: String, status: &str) -> Result<String, &'static str> {
-    let state = ReplicationState::parse(status.trim());
-    match conf.trim().is_empty() && state.is_some_and(|state| state != ReplicationState::Created) {
+/// `conf` is empty, and the folder was renamed or a monitor may have run, which writes to it. With the default settings a session could delete files at the other site.
+fn unless_lost(conf: String, status: &str, folder: &Path) -> Result<String, String> {
+    if !conf.trim().is_empty() {
+        return Ok(conf);
+    }
+    if let Some(renamed) = renamed_entry(folder) {
+        return Err(format!(
+            "others could write to its folder, so that is {} now. Look at the programs that its settings name, then 'chown -R root' and \
+             'chmod -R go-w' it and give it its name back",
+            renamed.display()
+        ));
+    }
+    match ReplicationState::parse(status.trim()).is_some_and(|state| state != ReplicationState::Created) {
         true => Err(
-            "it is empty or gone, which it is only if it was lost or the session has never reached the other site; a file with the line [vars] chooses the default settings",
+            "it is empty or gone, which it is only if it was lost or the session has never reached the other site; a file with the line [vars] chooses the default settings".to_owned(),
         ),
         false => Ok(conf),
     }
@@ -157,7 +167,9 @@ impl Mirror {
             };
             let (status, conf) = (read("monitor.status").unwrap_or_default(), read("gsyncd.conf"));
             let conf = conf.and_then(|conf| match has_bricks && !Path::new(&note).exists() {
-                true => report.note(&folder.join("gsyncd.conf"), unless_lost(conf, &status)),
+                true => {
+                    report.note(&folder.join("gsyncd.conf"), unless_lost(conf, &status, &folder))
+                }
                 false => Some(conf),
             });
             let found = conf.as_ref().and_then(|conf| as_files_say(session, &status, conf));

@@ -248,6 +248,45 @@ fn a_session_of_stock_whose_settings_are_lost_is_not_taken_over_without_them() {
     }
 }
 
+/// As after a `chmod -R` for a user of replication. The daemon renames such a folder, since settings name programs that root runs.
+#[test]
+fn a_session_of_stock_that_others_could_change_is_not_taken_over_without_its_settings() {
+    let node = Sandbox::started(Kind::Stock);
+    let start = format!("{}/glusterd --pid-file=/run/glusterd.pid", our_folder());
+    let keep = format!("{}/glusterd coordinator keep 2>&1", our_folder());
+    node.must("volume create gv node1:/srv/b/gv force");
+    node.end("TERM");
+    let folder = "/var/lib/glusterd/geo-replication/gv_node2_sv";
+    must(
+        &node,
+        &format!(
+            "set -e; cd /var/lib/glusterd; UUID=$(sed -n s/^UUID=//p glusterd.info)
+             echo secondary1=$UUID:ssh://node2::sv:7f5a1c0e-3b1d-4c52-9a57-0d2f6f4f8e11 >> vols/gv/info
+             mkdir -p {folder}; printf Stopped > {folder}/monitor.status
+             printf '[vars]\\nignore-deletes = true\\n' > {folder}/gsyncd.conf; chmod -R 770 geo-replication"
+        ),
+    );
+    let set = "volume set gv user.a b";
+    // The second start finds the folder renamed.
+    for _ in 0..2 {
+        must(&node, &start);
+        node.until("it is held", SETTLE, |it| {
+            let said = it.gluster(set);
+            assert_ne!(said.exit, 0);
+            format!("{}{}", said.err, it.sh(&keep).out).contains("give it its name back")
+        });
+        node.end("TERM");
+    }
+    must(
+        &node,
+        &format!(
+            "cd $(dirname {folder}) && chmod -R go-w . && mv -T not-roots.*.gv_node2_sv {folder} && {start}"
+        ),
+    );
+    node.until("it goes on", SETTLE, |it| it.gluster(set).exit == 0);
+    assert!(node.read(&format!("{folder}/gsyncd.conf")).contains("ignore-deletes = true"));
+}
+
 #[test]
 fn a_session_is_run_by_the_api() {
     let field = two_sites();
