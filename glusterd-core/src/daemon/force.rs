@@ -221,7 +221,7 @@ async fn files_of_node(
     let Some(me) = noted_node(&*host).await else { return Ok(None) };
     let mirror = Mirror::new(settings.workdir.clone(), None);
     let files = tokio::task::spawn_blocking(move || mirror.load(me)).await?.view;
-    Ok(Some((host, security::calling_end(settings)?, files)))
+    Ok(Some((host, security::calling_end(settings)?.known_as_in(&files), files)))
 }
 
 fn sole() -> String {

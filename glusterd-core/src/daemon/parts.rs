@@ -170,10 +170,8 @@ impl DaemonParts {
             trends: Arc::default(),
             bind_address: settings.bind_address.clone(),
             own_store: dependencies.own_store.clone(),
-            calling_end: CallingEnd {
-                tls: tls.clone(),
-                bind_address: settings.bind_address.clone(),
-            },
+            calling_end: CallingEnd::new(tls.clone(), settings.bind_address.clone())
+                .known_as_in(files),
             member_client: member_client.clone(),
         });
         let announced = Arc::new(Announced::default());

@@ -6,6 +6,7 @@ use crate::boot::Settings;
 use crate::membership::{MemberClient, PeerPort};
 use crate::model::{NodeId, Peer};
 use crate::ops::{GetMachine, MachineFacts, NodeRequest, NodeResponse};
+use crate::store::View;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,6 @@ pub fn peer_port(settings: &Settings) -> anyhow::Result<PeerPort> {
 /// `None`: the member does not answer, or runs a daemon that does not know the request.
 pub async fn machine_of(client: &PeerPort, me: NodeId, peer: &Peer) -> Option<MachineFacts> {
     let request = serde_json::to_string(&NodeRequest::from(GetMachine)).ok()?;
-    let response = client.ask(me, peer, request, ANSWER_TIMEOUT).await.ok()?;
+    let response = client.ask(&View::alone(me), peer, request, ANSWER_TIMEOUT).await.ok()?;
     serde_json::from_str::<NodeResponse>(&response).ok()?.read().ok()
 }

@@ -44,9 +44,11 @@ pub async fn status(settings: &Settings, open: OpenUrl) -> anyhow::Result<Comman
 
 /// Asks the connected members how far they have read.
 async fn ask_for_lag(settings: &Settings, status: &mut ServiceStatus) -> anyhow::Result<()> {
-    let me = status.members.iter().find(|member| member.this_node).map(|me| NodeId(me.uuid));
+    let me = status.members.iter().find(|member| member.this_node);
     let (Some(me), Some(revision)) = (me, status.revision) else { return Ok(()) };
-    let client = &peer_port(settings)?;
+    let mut client = peer_port(settings)?;
+    client.here = client.here.known_as(&me.names);
+    let (client, me) = (&client, NodeId(me.uuid));
     let others = status.members.iter_mut().filter(|member| member.connected && !member.this_node);
     let ask = async |member: &mut PoolMember| {
         let (id, hostnames) = (NodeId(member.uuid), member.names.clone());

@@ -5,7 +5,10 @@
 //! Facts: libglusterfs/src/common-utils.c:3478-3660 (v10.3).
 
 use super::{Command, process};
+use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
+use nix::sys::socket::SockaddrStorage;
+use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -14,6 +17,8 @@ use std::time::Duration;
 const RESOLVE_BOUND: Duration = Duration::from_secs(10);
 /// Names of addresses are for people; many networks have none and let one wait.
 const REVERSE_BOUND: Duration = Duration::from_secs(1);
+/// A call waits so long for the addresses of this machine's own names.
+const SOURCE_BOUND: Duration = Duration::from_millis(500);
 
 pub(super) async fn is_local(host: &str) -> io::Result<bool> {
     let addresses = addresses(host).await?;
@@ -119,13 +124,12 @@ fn is_loopback(address: &IpAddr) -> bool {
 
 fn own_addresses() -> io::Result<Vec<IpAddr>> {
     let interfaces = nix::ifaddrs::getifaddrs().map_err(io::Error::from)?;
-    Ok(interfaces
-        .filter_map(|interface| {
-            let address = interface.address?;
-            let v4 = address.as_sockaddr_in().map(|v4| IpAddr::V4(v4.ip()));
-            v4.or_else(|| address.as_sockaddr_in6().map(|v6| IpAddr::V6(v6.ip())))
-        })
-        .collect())
+    Ok(interfaces.filter_map(|interface| ip_of(interface.address?)).collect())
+}
+
+fn ip_of(address: SockaddrStorage) -> Option<IpAddr> {
+    let v4 = address.as_sockaddr_in().map(|v4| IpAddr::V4(v4.ip()));
+    v4.or_else(|| address.as_sockaddr_in6().map(|v6| IpAddr::V6(v6.ip())))
 }
 
 pub(super) fn reachable() -> io::Result<Vec<IpAddr>> {
@@ -145,9 +149,50 @@ pub(super) async fn towards(target: IpAddr) -> io::Result<IpAddr> {
     Ok(socket.local_addr()?.ip())
 }
 
+/// The address from which to call `target` so that it knows this machine by one of `names`. `None`: the kernel's choice, which
+/// may be a floating or a temporary address, is as good as any on its network.
+pub async fn named_source(target: IpAddr, names: &BTreeSet<String>) -> Option<IpAddr> {
+    if names.is_empty() {
+        return None;
+    }
+    let chosen = towards(target).await.ok().filter(|chosen| !is_loopback(chosen))?;
+    let others = Vec::from_iter(nix::ifaddrs::getifaddrs().ok()?.filter_map(|interface| {
+        let (own, mask) = (ip_of(interface.address?)?, ip_of(interface.netmask?)?);
+        (own != chosen && share_network(own, chosen, mask)).then_some(own)
+    }));
+    if others.is_empty() {
+        return None;
+    }
+    let found = join_all(names.iter().map(|name| coord_api::last_addresses(name)));
+    let found = tokio::time::timeout(SOURCE_BOUND, found).await.ok()?;
+    let named = BTreeSet::from_iter(found.into_iter().flatten().flatten());
+    others.into_iter().find(|own| named.contains(own) && !named.contains(&chosen))
+}
+
+fn share_network(one: IpAddr, other: IpAddr, mask: IpAddr) -> bool {
+    match (one, other, mask) {
+        (IpAddr::V4(one), IpAddr::V4(other), IpAddr::V4(mask)) => one & mask == other & mask,
+        (IpAddr::V6(one), IpAddr::V6(other), IpAddr::V6(mask)) => one & mask == other & mask,
+        _ => false,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn networks_are_told_by_their_masks() {
+        let check = |texts: [&str; 3], want: bool| {
+            let [one, other, mask] = texts.map(|text| text.parse().unwrap());
+            assert_eq!(share_network(one, other, mask), want, "{texts:?}");
+        };
+        check(["10.0.1.2", "10.0.1.200", "255.255.255.0"], true);
+        check(["10.0.1.2", "10.0.2.2", "255.255.255.0"], false);
+        check(["fd00::2", "fd00::a:b:c:d", "ffff:ffff:ffff:ffff::"], true);
+        check(["fe80::2", "fd00::2", "ffff:ffff:ffff:ffff::"], false);
+        check(["10.0.1.2", "fd00::2", "0.0.0.0"], false);
+    }
 
     #[tokio::test]
     async fn own_and_foreign() {

@@ -46,7 +46,7 @@ mod tcp_table;
 pub(crate) mod test_children;
 mod usage;
 
-pub use address::Contact;
+pub use address::{Contact, named_source};
 pub use brick_dir::{BrickReady, MarkBrick, PrepareBrick, StartBrick, VOLUME_ID, VolumeIdCheck};
 pub use brick_entries::{BrickEntry, EntryPage, QUOTA_LIMIT, SIMPLE_QUOTA_LIMIT, shown_name};
 pub use brick_files::BrickFiles;

@@ -3,12 +3,14 @@
 
 use super::apart::{self, ApartConfiguration};
 use super::own_store::OwnStore;
+use crate::host::{Host, named_source};
 use crate::model::{NodeId, daemon_port};
 use crate::rpc::join::{
     AskReq, JoinProc, JoinReq, JoinRsp, LookReq, LookRsp, NEEDS_ADMINISTRATOR, RequestRsp, TextRsp,
     VolumesRsp,
 };
 use crate::rpc::{CallError, Client, ProgramId, Xdr};
+use crate::store::View;
 use bytes::Bytes;
 use coord_api::{Error, ErrorKind, Result, connect_from_root_port};
 use gluster_tls::Tls;
@@ -29,13 +31,47 @@ pub struct CallingEnd {
     pub tls: Option<Tls>,
     /// The daemon's own address or name, if the settings say one. Its peers know it by that, and look at where a call comes
     /// from.
-    pub bind_address: Option<String>,
+    bind_address: Option<String>,
+    /// The names by which its peers know it otherwise.
+    own_names: BTreeSet<String>,
 }
 
 impl CallingEnd {
+    pub fn new(tls: Option<Tls>, bind_address: Option<String>) -> CallingEnd {
+        CallingEnd { tls, bind_address, own_names: BTreeSet::new() }
+    }
+
+    /// With the names that the peers in `view` have for this node. Without peers any address is as good as another one.
+    pub fn known_as_in(&self, view: &View) -> CallingEnd {
+        self.known_as(view.others().next().into_iter().flat_map(|_| view.names_of(view.me)))
+    }
+
+    /// With further names of this node.
+    pub fn known_as<'a>(&'a self, names: impl IntoIterator<Item = &'a String>) -> CallingEnd {
+        let names = BTreeSet::from_iter(self.own_names.iter().chain(names));
+        CallingEnd { own_names: names.into_iter().cloned().collect(), ..self.clone() }
+    }
+
+    /// Where the node at `other` reaches this one: an address, or the name that the daemon is bound to.
+    ///
+    /// # Errors
+    /// There is no way to that node.
+    pub async fn address_towards(&self, host: &dyn Host, other: IpAddr) -> std::io::Result<String> {
+        if let Some(bound) = &self.bind_address {
+            return Ok(bound.clone());
+        }
+        match named_source(other, &self.own_names).await {
+            Some(named) => Ok(named.to_string()),
+            None => Ok(host.address_towards(other).await?.to_string()),
+        }
+    }
+
     /// The address to call the other one from; `None`: any.
     async fn source(&self, other: IpAddr) -> Option<IpAddr> {
-        let found = coord_api::last_addresses(self.bind_address.as_deref()?).await.ok()?;
+        let Some(bound) = &self.bind_address else {
+            return named_source(other, &self.own_names).await;
+        };
+        let found = coord_api::last_addresses(bound).await.ok()?;
         found.into_iter().find(|own| own.is_ipv4() == other.is_ipv4())
     }
 }

@@ -9,7 +9,7 @@ use super::missing::NO_MEMBER;
 use super::own_store::{OwnStore, carried_while_alone, is_free};
 use super::own_store_return::settled_view;
 use crate::host::{Host, OperatorEvent};
-use crate::model::{NodeId, daemon_port};
+use crate::model::{NodeId, Peer, daemon_port};
 use crate::rpc::join::{
     FAILED, JoinReq, JoinRsp, LookReq, LookRsp, NEEDS_ADMINISTRATOR, RequestRsp,
 };
@@ -139,11 +139,8 @@ impl JoinResponder {
 
     /// Where another node reaches this one.
     pub(super) async fn address_towards(&self, other: IpAddr) -> Result<String, String> {
-        if let Some(bound) = &self.calling_end.bind_address {
-            return Ok(bound.clone());
-        }
-        let mine = self.host.address_towards(other).await;
-        mine.map(|mine| mine.to_string()).map_err(|error| error.to_string())
+        let mine = self.calling_end.address_towards(&*self.host, other).await;
+        mine.map_err(|error| error.to_string())
     }
 
     pub(super) fn is_ready(&self) -> bool {
@@ -170,7 +167,9 @@ impl JoinResponder {
         }
         let peer = NodeId::parse(node).and_then(|id| view.others().find(|peer| peer.id == id));
         let peer = peer.ok_or(NO_SUCH_PEER)?;
-        match self.members.is_at(peer, from.ip()).await {
+        // It may call from the address of its bricks (`CallingEnd::known_as_in`).
+        let hostnames = view.names_of(peer.id).into_iter().cloned().collect();
+        match self.members.is_at(&Peer { hostnames, ..peer.clone() }, from.ip()).await {
             true => Ok(peer.id),
             false => Err(NO_SUCH_PEER),
         }

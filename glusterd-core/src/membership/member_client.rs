@@ -8,6 +8,7 @@ use crate::host::{Contact, Host};
 use crate::model::{NodeId, Peer, daemon_port};
 use crate::rpc::join::{AskReq, TextRsp};
 use crate::rpc::{CallError, Xdr};
+use crate::store::View;
 use async_trait::async_trait;
 use futures_util::future::select_ok;
 use std::fmt;
@@ -31,10 +32,10 @@ pub enum Unanswered {
 
 #[async_trait]
 pub trait MemberClient: fmt::Debug + Send + Sync + 'static {
-    /// What `peer` answers to a request, both as JSON. `me` asks, and waits for `patience` at most.
+    /// What `peer` answers to a request, both as JSON. The node of `view` asks, and waits for `patience` at most.
     async fn ask(
         &self,
-        me: NodeId,
+        view: &View,
         peer: &Peer,
         request: String,
         patience: Duration,
@@ -54,14 +55,14 @@ pub struct PeerPort {
 impl PeerPort {
     async fn connect_to(
         &self,
-        me: NodeId,
+        (me, here): (NodeId, &CallingEnd),
         peer: NodeId,
         name: &str,
     ) -> Result<RemoteDaemon, Unanswered> {
         let Contact::Accepted(address) = self.host.contact(name, daemon_port()).await else {
             return Err(Unanswered::Away);
         };
-        match RemoteDaemon::connect_to(address, me, &self.here).await {
+        match RemoteDaemon::connect_to(address, me, here).await {
             Ok(Some(found)) if found.node() == Some(peer) => Ok(found),
             Ok(Some(_)) => Err(Unanswered::Failed(format!("another node is at {name}"))),
             Ok(None) => Err(Unanswered::Failed(FORMER.to_owned())),
@@ -70,11 +71,13 @@ impl PeerPort {
     }
 
     /// By the name that leads there first. A former one may lead to another node by now.
-    async fn connect(&self, me: NodeId, peer: &Peer) -> Result<RemoteDaemon, Unanswered> {
+    async fn connect(&self, view: &View, peer: &Peer) -> Result<RemoteDaemon, Unanswered> {
         if peer.hostnames.is_empty() {
             return Err(Unanswered::Failed("no name of it is known".to_owned()));
         }
-        let ways = peer.hostnames.iter().map(|name| Box::pin(self.connect_to(me, peer.id, name)));
+        let here = self.here.known_as_in(view);
+        let way = |name| Box::pin(self.connect_to((view.me, &here), peer.id, name));
+        let ways = peer.hostnames.iter().map(String::as_str).map(way);
         select_ok(ways).await.map(|(found, _)| found)
     }
 }
@@ -83,17 +86,17 @@ impl PeerPort {
 impl MemberClient for PeerPort {
     async fn ask(
         &self,
-        me: NodeId,
+        view: &View,
         peer: &Peer,
         request: String,
         patience: Duration,
     ) -> Result<String, Unanswered> {
         let begun = Instant::now();
-        let found = timeout(patience, self.connect(me, peer)).await;
+        let found = timeout(patience, self.connect(view, peer)).await;
         let found = found.unwrap_or(Err(Unanswered::Away))?;
         let left = patience.saturating_sub(begun.elapsed());
         let asked = AskReq {
-            node: me.to_string(),
+            node: view.me.to_string(),
             addressee: peer.id.to_string(),
             left_ms: u32::try_from(left.as_millis()).unwrap_or(u32::MAX),
             request,

@@ -277,7 +277,7 @@ mod tests {
     impl MemberClient for Says {
         async fn ask(
             &self,
-            _: NodeId,
+            _: &View,
             _: &Peer,
             _: String,
             _: Duration,

@@ -45,7 +45,7 @@ pub struct Visited {
 
 /// All peers of `view`, in the order of their uuids.
 pub async fn visits(host: &Arc<dyn Host>, here: &CallingEnd, view: &View) -> Vec<Visited> {
-    let peers: Vec<Peer> = view.others().cloned().collect();
+    let (peers, here) = (Vec::from_iter(view.others().cloned()), &here.known_as_in(view));
     let visits = stream::iter(peers).map(|peer| visit(host, here, view.me, peer, VisitWait::Full));
     visits.buffered(VISITS).collect().await
 }

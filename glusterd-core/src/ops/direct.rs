@@ -77,7 +77,7 @@ impl LocalNode {
         let text = serde_json::to_string(request).expect("text, numbers and lists");
         let patience = bounded(request, until).saturating_duration_since(Instant::now());
         let failed = |why: &str| silent(node, &format!("{UNASKED}: {why}"));
-        match self.member_client.ask(view.me, peer, text, patience).await {
+        match self.member_client.ask(&view, peer, text, patience).await {
             Ok(text) => read_response(&text).unwrap_or_else(failed),
             Err(Unanswered::Away) => silent(node, GONE),
             Err(Unanswered::Failed(why)) => failed(&why),

@@ -91,7 +91,7 @@ impl LocalNode {
         };
         self.refuse_name_of_member(name, at).await?;
         candidate.reached = true;
-        candidate.my_address = self.address_towards(at).await;
+        candidate.my_address = self.calling_end.address_towards(&*self.host, at).await.ok();
         let mine = candidate.my_address.as_ref().filter(|_| self.bind_address.is_none());
         if let Some(mine) = mine.and_then(|mine| mine.parse().ok()) {
             candidate.my_name = self.host.name_of(mine).await;
@@ -348,14 +348,6 @@ impl LocalNode {
         Err(Refusal::staged(format!(
             "{STILL_NEEDED}: {why}. Leave it running until 'glusterd coordinator status' does not list it any more."
         )))
-    }
-
-    async fn address_towards(&self, other: IpAddr) -> Option<String> {
-        if let Some(mine) = &self.bind_address {
-            return Some(mine.clone());
-        }
-        let found = self.host.address_towards(other).await;
-        found.ok().map(|address| address.to_string())
     }
 
     /// Returns once the node is seen in the pool, or after a while.

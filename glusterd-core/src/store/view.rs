@@ -156,6 +156,13 @@ impl View {
         own.map_or("", String::as_str)
     }
 
+    /// The names of a member and the hosts of its bricks. The files of stock's daemon name their own node by its bricks alone.
+    pub fn names_of(&self, node: NodeId) -> BTreeSet<&String> {
+        let bricks = self.volumes.values().flat_map(|volume| volume.local_bricks(node));
+        let names = self.peers.get(&node).into_iter().flat_map(|peer| &peer.hostnames);
+        names.chain(bricks.map(|(_, brick)| &brick.host)).collect()
+    }
+
     /// Members other than this node, in id order.
     pub fn others(&self) -> impl Iterator<Item = &Peer> {
         self.peers.values().filter(|peer| peer.id != self.me)

@@ -38,7 +38,13 @@ pub struct NoPeers;
 
 #[async_trait]
 impl MemberClient for NoPeers {
-    async fn ask(&self, _: NodeId, _: &Peer, _: String, _: Duration) -> Result<String, Unanswered> {
+    async fn ask(
+        &self,
+        _: &glusterd_core::store::View,
+        _: &Peer,
+        _: String,
+        _: Duration,
+    ) -> Result<String, Unanswered> {
         Err(Unanswered::Away)
     }
 

@@ -1,7 +1,9 @@
 //! Nodes with several addresses: of both families, or several on one network.
 
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::former_bricks::must;
 use super::sandbox::STOCK;
+use super::writer::Writer;
 
 /// Two nodes on which stock's daemon has made a pool, and has ended.
 fn former_pool_of_stock(field: &Field) {
@@ -69,6 +71,73 @@ fn a_pool_with_bind_addresses_is_taken_over() {
     field.until("a change", SETTLE, |field| {
         field.gluster(1, "volume set all cluster.server-quorum-ratio 51%").exit == 0
     });
+}
+
+/// As with Pacemaker's `IPsrcaddr`, a floating address of IPv6, or a temporary one. No name leads there.
+fn call_from_another_address(field: &Field, node: usize) {
+    must(
+        field.node(node),
+        &format!(
+            "ip addr add 10.9.{node}.3/32 dev eth0 && ip route replace default via 10.9.{node}.1 src 10.9.{node}.3"
+        ),
+    );
+}
+
+#[test]
+fn a_pool_whose_nodes_call_from_addresses_without_names_is_taken_over() {
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    field.all().for_each(|node| must(field.node(node), STOCK));
+    for node in [2, 3] {
+        field.must(1, &format!("peer probe node{node}"));
+    }
+    field.until("stock's are connected", SETTLE, |it| it.all().all(|node| it.connected(node) == 2));
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let writer = Writer::begin(&field.client);
+    for node in field.all() {
+        field.node(node).end("TERM");
+        call_from_another_address(&field, node);
+    }
+    field.each(&[1, 2, 3], |node| field.start(node));
+    for node in field.all() {
+        let set = format!("volume set v user.a {node}");
+        field.until(&set, SETTLE, |field| field.gluster(node, &set).exit == 0);
+    }
+    // Such an address may be another machine's tomorrow.
+    field.await_masters();
+    for node in field.all() {
+        let shown = field.node(node).sh("glusterd coordinator status; gluster peer status").out;
+        assert!(field.all().all(|it| !shown.contains(&format!("10.9.{it}.3"))), "{shown}");
+    }
+    writer.end(&field.client);
+}
+
+/// The first node has made its volume before it had peers, which know it by its first address alone.
+#[test]
+fn a_pool_is_taken_over_whose_bricks_are_at_an_address_that_no_peer_names() {
+    let field = Field::new(Plan::of(Backend::Local, 2));
+    field.all().for_each(|node| {
+        must(field.node(node), &format!("ip addr add 10.9.{node}.3/24 dev eth0 && {STOCK}"))
+    });
+    field.must(1, "volume create v 10.9.1.3:/srv/b/v force");
+    field.must(1, "peer probe node2");
+    field.until("the volume is there", SETTLE, |it| it.must(2, "volume list") == "v\n");
+    field.all().for_each(|node| field.node(node).end("TERM"));
+    field.each(&[1, 2], |node| field.start(node));
+    field.until("a change", SETTLE, |field| field.gluster(2, "volume set v user.a b").exit == 0);
+    assert!(!field.logs().contains("no such member"), "{}", field.logs());
+}
+
+/// The questions of callers without rights go from daemon to daemon.
+#[test]
+fn members_answer_one_that_has_got_an_address_without_a_name() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    call_from_another_address(&field, 2);
+    let shown = field.client.sh("gluster --remote-host=node2 volume status v");
+    assert_eq!(shown.out.matches("Brick node").count(), 3, "{shown:?}");
 }
 
 /// The usual recipe for a pool that is known by its addresses: all files of volumes and peers are edited.

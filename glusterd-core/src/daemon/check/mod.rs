@@ -29,10 +29,11 @@ use std::net::IpAddr;
 /// # Errors
 /// [`ToLookAt`]: what needs to be looked at, a line each.
 pub async fn check(settings: &Settings, open: OpenUrl) -> anyhow::Result<CommandAnswer> {
-    let client = peer_port(settings)?;
+    let mut client = peer_port(settings)?;
     let me = noted_node(&*client.host).await.unwrap_or_else(NodeId::fresh);
     let mirror = installed_mirror(settings, &*client.host).await;
     let loaded = tokio::task::spawn_blocking(move || mirror.load(me)).await?;
+    client.here = client.here.known_as_in(&loaded.view);
     let peers = stream::iter(loaded.view.others()).map(|peer| find(&client, me, peer));
     let peers: Vec<_> = peers.buffered(ASKED_AT_ONCE_MAX).collect().await;
     let space = rustix::fs::statvfs(&settings.workdir).ok();
