@@ -7,6 +7,7 @@
 use super::absent_daemons::{first_without_daemon, names_of_away, refuse_unseen_mounts};
 use super::common::holders;
 use super::last_copy::set_of;
+use super::relayed_mounts::RelayedMounts;
 use super::restarted::await_returning_mounts;
 use crate::health::MountsByBrick;
 use crate::model::{Brick, NodeId, Refusal, Volume};
@@ -249,6 +250,7 @@ async fn lasting(
     await_returning_mounts(cx, volume).await;
     let (mut nodes, begun, mut mounts) =
         (holders(cx.view, volume), Instant::now(), BTreeMap::new());
+    let mut relayed = RelayedMounts::default();
     loop {
         keep_latest(&mut mounts, mounts_at_bricks(cx, volume, &mut nodes).await);
         if mounts.values().flat_map(BTreeMap::values).all(BTreeSet::is_empty) {
@@ -264,7 +266,7 @@ async fn lasting(
             drop_strangers(&mut served, &mounts);
         }
         let machines = find(&mounts, &served);
-        if machines.is_empty() {
+        if machines.is_empty() || relayed.look(cx, volume, &mounts).await {
             return None;
         }
         if begun.elapsed() >= time {

@@ -43,6 +43,7 @@ mod probe;
 mod quota;
 mod rebalance;
 mod rehashed_files;
+mod relayed_mounts;
 mod remove_brick;
 mod remove_layout;
 mod rename_node;

@@ -99,7 +99,12 @@ pub async fn mounting_machines(
     Some(machines(&list_clients(supervisor, volume, brick).await?, MOUNTS))
 }
 
-/// The same for rebalance processes.
+/// How many connections of mounts a brick of this node has. `None`: as for [`mounting_machines`].
+pub async fn mount_count(supervisor: &Supervisor, volume: &Volume, brick: &Brick) -> Option<usize> {
+    Some(addresses(&list_clients(supervisor, volume, brick).await?, MOUNTS).len())
+}
+
+/// As [`mounting_machines`], for rebalance processes.
 pub async fn rebalancing_machines(
     supervisor: &Supervisor,
     volume: &Volume,
@@ -122,8 +127,12 @@ async fn list_clients(supervisor: &Supervisor, volume: &Volume, brick: &Brick) -
 }
 
 /// Not connections: a mount has two to some bricks while it has bricks from before a change and from after it.
-/// `kinds`: how the names of the clients begin.
 fn machines(answer: &Dict, kinds: &[&str]) -> BTreeSet<String> {
+    addresses(answer, kinds).into_iter().collect()
+}
+
+/// One for each connection. `kinds`: how the names of the clients begin.
+fn addresses(answer: &Dict, kinds: &[&str]) -> Vec<String> {
     let count: u32 = answer.int("clientcount").unwrap_or(0);
     let client = |i: u32| {
         let name = answer.lossy_str(&format!("client{i}.name"))?;

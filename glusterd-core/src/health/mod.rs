@@ -20,7 +20,9 @@ mod stalls;
 mod symptoms;
 mod trend;
 
-pub use clients::{ClientCounter, MountsByBrick, mounting_machines, rebalancing_machines};
+pub use clients::{
+    ClientCounter, MountsByBrick, mount_count, mounting_machines, rebalancing_machines,
+};
 pub use finding::{Finding, HEAL_WAITS, PoolHealth, Severity};
 pub use follow::HealthView;
 pub use keyless::KeylessMember;

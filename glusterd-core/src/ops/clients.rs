@@ -1,6 +1,8 @@
 //! What a node's listeners know of the processes that get their volfiles there.
 
 use crate::supervise::ports::ConnectionId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 /// A connected process, and the volfile that it has got.
@@ -14,6 +16,14 @@ pub struct ConnectedClient {
     pub called: Option<IpAddr>,
     /// It is one of root's on this machine.
     pub is_root: bool,
+}
+
+/// How many connections the mounts of one volume have to a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MountConnections {
+    pub at_daemon: usize,
+    /// By their paths, of the bricks that answer.
+    pub at_bricks: BTreeMap<String, usize>,
 }
 
 /// Facts that only the listeners know.

@@ -75,7 +75,7 @@ mod snapshot_work;
 mod speed;
 mod unowned;
 
-pub use clients::{Clients, ConnectedClient};
+pub use clients::{Clients, ConnectedClient, MountConnections};
 pub use command::*;
 pub use command_hooks::CommandHooks;
 pub use committed::MADE_ELSEWHERE;

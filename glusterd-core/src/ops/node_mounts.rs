@@ -1,9 +1,9 @@
 //! Which machines have mounts at this node's bricks, and which get their volfiles here.
 
-use super::clients::ConnectedClient;
+use super::clients::{ConnectedClient, MountConnections};
 use super::node::{LocalNode, MountLook, no_such_volume};
 use super::request::FindMounts;
-use crate::health::{MountsByBrick, mounting_machines, rebalancing_machines};
+use crate::health::{MountsByBrick, mount_count, mounting_machines, rebalancing_machines};
 use crate::model::{Brick, NodeId, Refusal, Volume};
 use crate::volgen::{Spec, VolfileTarget, lookup};
 use futures_util::future::{join_all, try_join_all};
@@ -65,6 +65,17 @@ impl LocalNode {
             Some((brick.path.clone(), mounting_machines(&self.supervisor, volume, brick).await?))
         });
         Ok(join_all(asked).await.into_iter().flatten().collect())
+    }
+
+    pub(super) async fn count_mounts(&self, name: &str) -> Result<MountConnections, Refusal> {
+        let view = self.store.view();
+        let volume = view.any_volume(name).ok_or_else(no_such_volume)?;
+        let asked = volume.local_bricks(view.me).map(async |(_, brick)| {
+            Some((brick.path.clone(), mount_count(&self.supervisor, volume, brick).await?))
+        });
+        let at_bricks = join_all(asked).await.into_iter().flatten().collect();
+        let (_, reached) = self.stranded_and_reached(name).await;
+        Ok(MountConnections { at_daemon: reached.len(), at_bricks })
     }
 
     pub(super) fn running_time(&self, volume: &str) -> Result<Duration, Refusal> {

@@ -224,6 +224,8 @@ requests! {{
     GetRunningTime: GetRunningTime { volume: String, } -> std::time::Duration;
     /// Which machines have their volfile of the volume from the daemon here?
     FindServed: FindServed { volume: String, } -> BTreeSet<String>;
+    /// How many connections do the volume's mounts have to the daemon here, and to its bricks?
+    CountMounts: CountMounts { volume: String, } -> super::MountConnections;
     /// Which other volumes have bricks in one process with those of this one?
     FindNeighbours: FindNeighbours { volume: String, } -> BTreeSet<String>;
     /// Which machines count as connected to the daemon here, for that volfile, and hear nothing from it?

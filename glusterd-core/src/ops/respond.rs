@@ -82,6 +82,7 @@ impl LocalNode {
                 response(r, Ok(self.supervisor.neighbours(&r.volume)))
             }
             NodeRequest::FindServed(r) => response(r, Ok(self.find_served(&r.volume).await)),
+            NodeRequest::CountMounts(r) => response(r, self.count_mounts(&r.volume).await),
             NodeRequest::FindStranded(r) => response(r, Ok(self.find_stranded(&r.volume).await)),
             NodeRequest::FindRebalance(r) => response(r, self.find_rebalance(&r.volume).await),
             NodeRequest::FindRebalancing(r) => response(r, self.find_rebalancing(&r.volume).await),

@@ -1,5 +1,6 @@
 //! What nodes respond with. As of requests, names of variants and fields stay: other builds read them.
 
+use super::clients::MountConnections;
 use super::machine::MachineFacts;
 use super::quota::QuotaUsage;
 use super::request::SharedFile;
@@ -45,6 +46,7 @@ pub enum NodeResponse {
     Entries(EntryPage),
     Root(BrickRoot),
     Time(std::time::Duration),
+    Connections(MountConnections),
     /// The node says no, in stock's words.
     Refused {
         text: String,
@@ -174,7 +176,8 @@ bodies!(
     Volumes(Vec<VolumeBricks>),
     Entries(EntryPage),
     Root(BrickRoot),
-    Time(std::time::Duration)
+    Time(std::time::Duration),
+    Connections(MountConnections)
 );
 
 impl ResponseBody for () {

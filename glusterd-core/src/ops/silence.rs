@@ -39,6 +39,7 @@ pub(super) fn bounded(request: &NodeRequest, until: Instant) -> Instant {
         | NodeRequest::FindMounts(_)
         | NodeRequest::GetRunningTime(_)
         | NodeRequest::FindServed(_)
+        | NodeRequest::CountMounts(_)
         | NodeRequest::FindNeighbours(_)
         | NodeRequest::FindStranded(_)
         | NodeRequest::GetBrickRoot(_)

@@ -318,6 +318,38 @@ fn bricks_are_added_beside_a_mount_that_uses_two_networks() {
     writer.end(client);
 }
 
+/// Passes each connection at port 25007 on to the next daemon, as HAProxy does.
+const PROXY: &str = "
+import itertools, os, socket, sys, threading
+server = socket.create_server(('', 25007))
+if os.fork(): sys.exit()
+os.setsid()
+os.closerange(0, 3)
+def relay(source, target):
+    while data := source.recv(65536): target.sendall(data)
+    target.shutdown(socket.SHUT_RDWR)
+for node in itertools.cycle(['node2', 'node3']):
+    ends = server.accept()[0], socket.create_connection((node, 24007))
+    for pair in ends, ends[::-1]: threading.Thread(target=relay, args=pair).start()
+";
+
+/// The daemons see all mounts at the first node's address, and the bricks see one from there too.
+#[test]
+fn bricks_are_added_beside_a_proxy_on_a_node_with_a_mount() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    must(field.node(1), PROXY);
+    for machine in [field.node(1), field.node(2), &field.client] {
+        let mount =
+            "glusterfs -s node1 --volfile-server-port 25007 --volfile-id v /mnt/m && ls /mnt/m";
+        assert_eq!(machine.sh(mount).exit, 0);
+    }
+    let writer = Writer::begin(&field.client);
+    field.must(1, "volume add-brick v node{1,2,3}:/srv/b/w");
+    writer.end(&field.client);
+}
+
 /// Daemons are called at the nodes' first addresses, which are allowed, and bricks at the second ones, which are not.
 #[test]
 fn a_mount_of_a_node_keeps_its_login_with_a_network_for_storage() {
