@@ -4,7 +4,8 @@ use crate::consensus::config::{ElectionTiming, MemberConfig};
 use crate::consensus::disk::DiskFaults;
 use crate::consensus::node::RaftNode;
 use crate::consensus::peer_protocol::{
-    AppendReply, LostContact, PeerCallError, PeerRequest, PeerResponse, PeerTransport, TrafficClass,
+    AppendReply, LostContact, OTHER_HISTORY, PeerCallError, PeerRequest, PeerResponse,
+    PeerTransport, TrafficClass,
 };
 use crate::consensus::raft_types::{EntryForm, LogIdForm, MemberInfo, PayloadForm, VoteForm};
 use async_trait::async_trait;
@@ -460,6 +461,12 @@ async fn next_id(leader: &RaftNode) -> (VoteForm, LogIdForm, LogIdForm) {
     (report.vote.unwrap(), last, LogIdForm { index: last.index + 1, ..last })
 }
 
+fn entry(id: LogIdForm, value: &str) -> EntryForm {
+    let ops = Txn::new().put(&key("a"), value.to_owned()).ops;
+    let command = StoreCommand::Txn { session: None, compares: Vec::new(), ops };
+    EntryForm { id, payload: PayloadForm::StoreCommand(Proposal(Arc::new(command))) }
+}
+
 /// Three masters whose followers have an entry that their leader, which is cut off, has forgotten. Returns the leader.
 async fn with_a_forgotten_entry() -> (TestCluster, usize, Vec<usize>) {
     let cluster = TestCluster::start(3).await;
@@ -471,11 +478,8 @@ async fn with_a_forgotten_entry() -> (TestCluster, usize, Vec<usize>) {
     }
     cluster.cut(leader);
     let (vote, last, id) = next_id(&cluster.nodes[leader]).await;
-    let ops = Txn::new().put(&key("a"), "confirmed").ops;
-    let command = StoreCommand::Txn { session: None, compares: Vec::new(), ops };
-    let entry = EntryForm { id, payload: PayloadForm::StoreCommand(Proposal(Arc::new(command))) };
-    let request =
-        PeerRequest::Append { vote, prev: Some(last), entries: vec![entry], commit: Some(id) };
+    let entries = vec![entry(id, "confirmed")];
+    let request = PeerRequest::Append { vote, prev: Some(last), entries, commit: Some(id) };
     for n in &rest {
         let reply = cluster.nodes[*n].serve(request.clone()).await;
         assert!(matches!(reply, PeerResponse::Append(AppendReply::Success)), "{reply:?}");
@@ -525,4 +529,49 @@ async fn a_leader_that_was_set_back_is_replaced_before_it_writes() {
     cluster.heal();
     cluster.leader_among(&rest).await;
     all_have_what_was_confirmed(cluster).await;
+}
+
+#[track_caller]
+fn assert_refused(reply: &PeerResponse, part: &str) {
+    assert!(matches!(reply, PeerResponse::Failed(why) if why.contains(part)), "{reply:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_was_set_back_gets_its_way_by_no_snapshot_and_no_election() {
+    let (mut cluster, leader, rest) = with_a_forgotten_entry().await;
+    rest.iter().for_each(|n| cluster.cut(*n));
+    let (vote, last, id) = next_id(&cluster.nodes[leader]).await;
+    let (follower, entries) = (cluster.nodes[rest[0]].clone(), vec![entry(id, "unconfirmed")]);
+    let again = PeerRequest::Append { vote, prev: Some(last), entries, commit: Some(last) };
+    assert_refused(&follower.serve(again).await, "set back");
+    let snapshot = PeerRequest::Snapshot { vote, image: bytes::Bytes::new() };
+    assert_refused(&follower.serve(snapshot).await, OTHER_HISTORY);
+    let other = cluster.nodes[rest[1]].identity.node;
+    for (node, is_granted) in [(vote.node, false), (other, true)] {
+        let vote = VoteForm { term: vote.term + 100, node, committed: false };
+        let asked = PeerRequest::Vote { vote, last: Some(id), transfer: true, pre: false };
+        let reply = follower.serve(asked).await;
+        assert!(
+            matches!(reply, PeerResponse::Vote { granted, .. } if granted == is_granted),
+            "{reply:?}"
+        );
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_entry_is_confirmed_whose_id_has_gone_into_a_snapshot() {
+    let mut cluster = TestCluster::start(3).await;
+    let leader = cluster.leader_among(&[0, 1, 2]).await;
+    let (vote, last, id) = next_id(&cluster.nodes[leader]).await;
+    let (follower, deadline) = (cluster.nodes[(leader + 1) % 3].clone(), Instant::now() + SOON);
+    let kept = async || follower.serve(PeerRequest::EntriesAfter { after: Some(last) }).await;
+    while !matches!(kept().await, PeerResponse::FullSnapshot(_)) {
+        assert!(Instant::now() < deadline, "not within {SOON:?}: the log is purged");
+        put(&cluster.handle(leader), "a", "confirmed").await;
+    }
+    let entries = vec![entry(id, "unconfirmed")];
+    let again = PeerRequest::Append { vote, prev: Some(last), entries, commit: Some(last) };
+    assert_refused(&follower.serve(again).await, "older than this member's snapshot");
+    cluster.stop().await;
 }
