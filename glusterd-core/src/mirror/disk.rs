@@ -113,13 +113,15 @@ fn all_names(dir: &Path) -> impl Iterator<Item = String> + use<> {
     entries.filter_map(|entry| entry.file_name().into_string().ok())
 }
 
-/// Removes files that `ours` tells and `keep` does not; whether there were any.
+/// Removes files that `ours` tells and `keep` does not; whether there were any. Folders are somebody else's, and stay.
+///
+/// # Errors
+/// Of the first file that stays. The others are removed all the same.
 pub(super) fn sweep(dir: &Path, keep: &Names, ours: impl Fn(&str) -> bool) -> io::Result<bool> {
-    let mut any = false;
-    for name in names(dir).iter().filter(|name| ours(name) && !keep.contains(*name)) {
-        any |= remove(&dir.join(name))?;
-    }
-    Ok(any)
+    let left = names(dir).into_iter().filter(|name| ours(name) && !keep.contains(name));
+    let files = left.map(|name| dir.join(name)).filter(|path| !path.is_dir());
+    let removed = Vec::from_iter(files.map(|path| remove(&path)));
+    removed.into_iter().try_fold(false, |any, removed| Ok(removed? || any))
 }
 
 /// Moves a folder to `target` in the trash, where [`clear`] removes it. Gone already is fine.

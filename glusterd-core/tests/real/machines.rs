@@ -2,7 +2,8 @@
 
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::must;
-use super::sandbox::{Kind, Sandbox};
+use super::sandbox::{Kind, STOCK, Sandbox};
+use super::writer::Writer;
 
 const INFO: &str = "/var/lib/glusterd/glusterd.info";
 
@@ -185,6 +186,41 @@ fn unused_nodes_start_again_wherever_their_stores_lie() {
         &format!("ls {work}/coordination/former | cmp - /run/names && test -s /run/disk/other"),
     );
     assert_eq!(members(&field, 2), 1);
+}
+
+/// As administrators make them before they edit files: at the takeover, and later.
+#[test]
+fn copies_of_folders_beside_volumes_and_peers_change_nothing() {
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    field.all().for_each(|node| must(field.node(node), STOCK));
+    field.must(1, "peer probe node2");
+    field.until("stock's are connected", SETTLE, |it| it.connected(1) + it.connected(2) == 2);
+    field.must(1, "volume create v replica 2 node{1,2}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let (writer, node) = (Writer::begin(&field.client), field.node(1));
+    let bricks = field.each(&[1, 2], |node| brick(field.node(node)));
+    field.all().for_each(|node| field.node(node).end("TERM"));
+    must(node, "cd /var/lib/glusterd && cp -a vols/v vols/v_old && mkdir peers/.git");
+    field.each(&[1, 2, 3], |node| field.start(node));
+    let goes_on = |line: &str| field.until(line, SETTLE, |field| field.gluster(1, line).exit == 0);
+    goes_on("peer probe node3");
+    assert_eq!(field.must(1, "volume list"), "v\n");
+    field.await_masters();
+    goes_on("peer detach node3");
+    node.until("the peer's file goes", SETTLE, |it| {
+        it.sh("ls /var/lib/glusterd/peers").out.lines().count() == 1
+    });
+    node.end("TERM");
+    must(node, "cd /var/lib/glusterd && cp -a vols/v vols/v-bak");
+    field.start(1);
+    goes_on("volume set v user.a b");
+    for at in [1, 2] {
+        assert_eq!(field.must(at, "volume list"), "v\n");
+        assert_eq!(brick(field.node(at)), bricks[at - 1]);
+    }
+    must(node, "cd /var/lib/glusterd && test -s vols/v_old/info && test -s vols/v-bak/info");
+    writer.end(&field.client);
 }
 
 /// Copies of a machine that has a uuid: one is given a new one as how-tos say, one is not.
