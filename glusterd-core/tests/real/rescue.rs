@@ -421,7 +421,7 @@ fn asked_about(change: &str, leave: &str) -> (Field, String) {
     field.must(1, "volume start v");
     field.must(1, "volume quota v enable");
     field.agree(&[1, 2, 3]).unwrap();
-    assert_eq!(field.node(3).sh("glusterd coordinator dump local: /root/pool.json").exit, 0);
+    assert_eq!(field.node(3).sh("glusterd coordinator dump local: /srv/pool.json").exit, 0);
     field.each(&[1, 2, 3], |node| field.node(node).end("TERM"));
     let left = field.node(3).sh(leave);
     assert_eq!(left.exit, 0, "{left:?}");
@@ -463,7 +463,7 @@ fn a_limit_that_was_set_beyond_a_forced_quorum_is_asked_about() {
 
 #[test]
 fn an_option_of_the_pool_that_was_set_before_the_restored_node_started_is_asked_about() {
-    let restore = "glusterd coordinator restore --replace /root/pool.json local:";
+    let restore = "glusterd coordinator restore --replace /srv/pool.json local:";
     let (field, question) = asked_about("volume set all cluster.server-quorum-ratio 60", restore);
     assert!(question.contains("cluster.server-quorum-ratio=60"), "{question}");
     keep_files(&field);

@@ -336,12 +336,12 @@ fn disks_in_each_others_place_are_not_served() {
     assert_eq!(node.sh("pgrep -c glusterfsd").out, "2\n");
     // As if another daemon had started them swapped.
     let note =
-        "cd /srv/b && cp a/.glusterfs/brick_id /root/id && cp b/.glusterfs/brick_id a/.glusterfs";
+        "cd /srv/b && cp a/.glusterfs/brick_id /srv/id && cp b/.glusterfs/brick_id a/.glusterfs";
     assert_eq!(node.sh(note).exit, 0);
     field.until("it is named", SETTLE, |field| {
         field.node(1).sh("glusterd health").out.contains("brick-swapped")
     });
-    assert_eq!(node.sh("cp /root/id /srv/b/a/.glusterfs/brick_id").exit, 0);
+    assert_eq!(node.sh("cp /srv/id /srv/b/a/.glusterfs/brick_id").exit, 0);
 
     // The first disk dies, the second one comes up in its place, and the brick that looks empty is replaced.
     field.cut_power(3);
