@@ -142,6 +142,11 @@ fn a_pool_that_forms_and_stops_logs_no_fault() {
     field.node(3).end("TERM");
     field.start(3);
     field.until("all connected", SETTLE, |field| field.connected(1) == 2);
+    // A self-heal daemon that is just starting gets no volfile from a daemon that stops, and that is rightly a warning.
+    field.until("the third has replaced its self-heal daemon", SETTLE, |field| {
+        let status = field.gluster(3, "volume status v shd").out;
+        status.lines().any(|line| line.contains("Daemon on localhost") && line.contains(" Y "))
+    });
     for node in [3, 2, 1] {
         field.node(node).end("TERM");
     }
