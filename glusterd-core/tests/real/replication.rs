@@ -205,12 +205,33 @@ fn a_session_of_stock_goes_on_whichever_node_is_exchanged_first() {
     field.until("no monitor is left", SETTLE, |_| monitors().is_empty());
 }
 
+fn start_ours(node: &Sandbox) {
+    must(node, &format!("{}/glusterd --pid-file=/run/glusterd.pid", our_folder()));
+}
+
+/// Starts this daemon, which has to refuse `change` and to say `why`, and ends it again.
+fn check_start_is_held(node: &Sandbox, change: &str, why: &str) {
+    let keep = format!("{}/glusterd coordinator keep 2>&1", our_folder());
+    start_ours(node);
+    node.until("it is held", SETTLE, |it| {
+        let said = it.gluster(change);
+        assert_ne!(said.exit, 0);
+        format!("{}{}", said.err, it.sh(&keep).out).contains(why)
+    });
+    node.end("TERM");
+}
+
+/// Starts this daemon, which has to take `change` and to keep the setting of the session in `folder`.
+fn check_start_keeps_settings(node: &Sandbox, change: &str, folder: &str) {
+    start_ours(node);
+    node.until("it goes on", SETTLE, |it| it.gluster(change).exit == 0);
+    assert!(node.read(&format!("{folder}/gsyncd.conf")).contains("ignore-deletes = true"));
+}
+
 /// With the default settings the session would delete files at the other site.
 #[test]
 fn a_session_of_stock_whose_settings_are_lost_is_not_taken_over_without_them() {
     let node = Sandbox::started(Kind::Stock);
-    let start = format!("{}/glusterd --pid-file=/run/glusterd.pid", our_folder());
-    let keep = format!("{}/glusterd coordinator keep 2>&1", our_folder());
     node.must("volume create gv node1:/srv/b/gv force");
     // At the first takeover, and after stock's daemon has been back.
     for number in [1, 2] {
@@ -228,23 +249,10 @@ fn a_session_of_stock_whose_settings_are_lost_is_not_taken_over_without_them() {
                  mkdir -p {folder}; printf Stopped > {folder}/monitor.status; : > {folder}/gsyncd.conf"
             ),
         );
-        must(&node, &start);
         let set = format!("volume set gv user.a {number}");
-        node.until("it is held", SETTLE, |it| {
-            let said = it.gluster(&set);
-            assert_ne!(said.exit, 0);
-            let told = format!("{}{}", said.err, it.sh(&keep).out);
-            told.contains(&format!("sv{number}/gsyncd.conf cannot be used"))
-        });
-        node.end("TERM");
-        must(
-            &node,
-            &format!(
-                "printf '[vars]\\nignore-deletes = true\\n' > {folder}/gsyncd.conf && {start}"
-            ),
-        );
-        node.until("it goes on", SETTLE, |it| it.gluster(&set).exit == 0);
-        assert!(node.read(&format!("{folder}/gsyncd.conf")).contains("ignore-deletes = true"));
+        check_start_is_held(&node, &set, &format!("sv{number}/gsyncd.conf cannot be used"));
+        must(&node, &format!("printf '[vars]\\nignore-deletes = true\\n' > {folder}/gsyncd.conf"));
+        check_start_keeps_settings(&node, &set, &folder);
     }
 }
 
@@ -252,8 +260,6 @@ fn a_session_of_stock_whose_settings_are_lost_is_not_taken_over_without_them() {
 #[test]
 fn a_session_of_stock_that_others_could_change_is_not_taken_over_without_its_settings() {
     let node = Sandbox::started(Kind::Stock);
-    let start = format!("{}/glusterd --pid-file=/run/glusterd.pid", our_folder());
-    let keep = format!("{}/glusterd coordinator keep 2>&1", our_folder());
     node.must("volume create gv node1:/srv/b/gv force");
     node.end("TERM");
     let folder = "/var/lib/glusterd/geo-replication/gv_node2_sv";
@@ -269,22 +275,15 @@ fn a_session_of_stock_that_others_could_change_is_not_taken_over_without_its_set
     let set = "volume set gv user.a b";
     // The second start finds the folder renamed.
     for _ in 0..2 {
-        must(&node, &start);
-        node.until("it is held", SETTLE, |it| {
-            let said = it.gluster(set);
-            assert_ne!(said.exit, 0);
-            format!("{}{}", said.err, it.sh(&keep).out).contains("give it its name back")
-        });
-        node.end("TERM");
+        check_start_is_held(&node, set, "give it its name back");
     }
     must(
         &node,
         &format!(
-            "cd $(dirname {folder}) && chmod -R go-w . && mv -T not-roots.*.gv_node2_sv {folder} && {start}"
+            "cd $(dirname {folder}) && chmod -R go-w . && mv -T not-roots.*.gv_node2_sv {folder}"
         ),
     );
-    node.until("it goes on", SETTLE, |it| it.gluster(set).exit == 0);
-    assert!(node.read(&format!("{folder}/gsyncd.conf")).contains("ignore-deletes = true"));
+    check_start_keeps_settings(&node, set, folder);
 }
 
 #[test]
