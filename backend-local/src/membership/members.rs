@@ -251,7 +251,7 @@ impl LocalStore {
             return keyring::forget(&*c, &keys).await;
         }
         // Its connections end with its key, often before the response. A change of the leader looks the same, so it writes
-        // again until it is refused. If no master answers in time, the key counts until the pool's authority is renewed.
+        // again, twice at most. If no master answers in time, the key counts until the pool's authority is renewed.
         let forgetting = until_known(|| self.forget_own(&keys));
         let forgotten = tokio::time::timeout(OWN_KEY_TIMEOUT, forgetting).await;
         match forgotten.unwrap_or_else(|_| Err(ErrorKind::Timeout.into())) {
