@@ -5,8 +5,8 @@ use super::decision::Question;
 use super::lineage;
 use super::takeover::{Attempt, Takeover, is_new};
 use crate::boot::Side;
-use crate::membership::{is_free, noted_service};
-use crate::store::{Edit, Readiness, VersionedView, View};
+use crate::membership::{copy_advice, is_free, noted_service, other_machines};
+use crate::store::{Edit, HoldCause, Readiness, VersionedView, View};
 use coord_api::{Result, without_parameters};
 use std::path::Path;
 use std::sync::Arc;
@@ -60,6 +60,20 @@ impl Takeover {
         let edits = self.decided(versioned, side).await?;
         let done = self.commit(versioned.clone(), &edits).await;
         Ok(Some(done.map_or_else(|instead| instead, |()| Attempt::Done)))
+    }
+
+    /// Whether another machine runs as this node, or has done so since this daemon's start. A copy's files may have been edited for
+    /// another site, and must not count for the pool. Copies without peers and volumes can still be given uuids of their own.
+    pub(super) async fn may_be_copy(&self, versioned: &VersionedView) -> Result<bool> {
+        if is_free(&versioned.view) && is_free(&self.loaded.view) {
+            return Ok(false);
+        }
+        let (host, bound) = (&*self.lineage.host, self.bind_address.as_deref());
+        let others = other_machines(&self.store, host, bound).await?;
+        if !others.is_empty() {
+            self.store.set_readiness(Readiness::held(copy_advice(&others)));
+        }
+        Ok(!others.is_empty() || self.store.holds().contains(&HoldCause::Copy))
     }
 
     /// The node waits for others.

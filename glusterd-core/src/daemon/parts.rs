@@ -227,6 +227,7 @@ impl DaemonParts {
             }),
             own_store: own_store.clone(),
             converger: self.converger.clone(),
+            bind_address: self.local.bind_address.clone(),
         }
     }
 

@@ -45,6 +45,7 @@ pub(super) struct Takeover {
     pub bootstrap: Option<PoolBootstrap>,
     pub own_store: Option<Arc<dyn OwnStore>>,
     pub converger: Arc<Converger>,
+    pub bind_address: Option<String>,
 }
 
 /// What came of an attempt.
@@ -167,6 +168,9 @@ impl Takeover {
             }
             let Some(newer) = self.versioned_view().await else { return Ok(Attempt::Again) };
             versioned = newer;
+        }
+        if self.may_be_copy(&versioned).await? {
+            return Ok(Attempt::Again);
         }
         if self.bootstrap.is_none()
             && (is_new(&versioned) || was_taken_in)

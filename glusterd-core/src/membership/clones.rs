@@ -44,6 +44,23 @@ pub async fn elsewhere_before(
     Ok(others(&machines(&announced), here))
 }
 
+/// Addresses at which another machine than `host` runs with this node's uuid.
+///
+/// # Errors
+/// Something cannot be read.
+pub async fn other_machines(
+    store: &Store,
+    host: &dyn Host,
+    bind_address: Option<&str>,
+) -> coord_api::Result<Vec<IpAddr>> {
+    let node = store.membership().borrow().node;
+    let registered = registered_as(store.coordinator(), node).await?;
+    if registered.is_empty() {
+        return Ok(Vec::new());
+    }
+    Ok(others(&registered, &addresses(host, bind_address).await))
+}
+
 fn others(registered: &[Registered], here: &[IpAddr]) -> Vec<IpAddr> {
     let elsewhere = registered.iter().filter(|one| !one.is_on_machine(here));
     let addresses = elsewhere.flat_map(|one| &one.addresses).filter(|at| !here.contains(at));

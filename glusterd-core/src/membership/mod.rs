@@ -33,7 +33,7 @@ mod vote;
 
 pub use alive::{ADDRESS_INTERVAL, Announced, Announcement};
 pub use bootstrap::{BeginOrder, BootstrapState, PoolBootstrap};
-pub use clones::warn_of_clones;
+pub use clones::{advice as copy_advice, other_machines, warn_of_clones};
 pub use former_members::keep_former_members_out;
 pub use gone_on::{gone_on, in_other_store, look_for_others, running_peers};
 pub use identity::{

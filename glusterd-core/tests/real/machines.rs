@@ -4,6 +4,7 @@ use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::must;
 use super::sandbox::{Kind, STOCK, Sandbox};
 use super::writer::Writer;
+use std::time::Duration;
 
 const INFO: &str = "/var/lib/glusterd/glusterd.info";
 
@@ -280,6 +281,47 @@ fn a_copy_of_a_member_takes_no_part() {
     field.node(4).end("TERM");
     field.start(3);
     field.until("it is over", SETTLE, |field| !told(field).contains("node-"));
+}
+
+/// A member is copied for a trial. Its files get the trial's names by the usual recipe, and it still reaches the pool's service.
+fn check_copy_with_edited_files(backend: Backend) {
+    let field = Field::pool(Plan::of(backend, 4), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    field.agree(&[1, 2, 3]).unwrap();
+    let writer = Writer::begin(&field.client);
+    field.each(&[3, 4], |node| field.node(node).end("TERM"));
+    copy(&field, 3, 4);
+    field.start(3);
+    field.until("the member is back", SETTLE, |field| {
+        (1..=3).all(|node| field.connected(node) == 2)
+    });
+    let shown = || ["volume info", "pool list"].map(|line| field.must(1, line)).concat();
+    let edit = r"cd /var/lib/glusterd; find vols peers -type f -exec sed -i s/node/trial/g {} +; \
+                 for file in $(find vols -name '*node*'); do mv $file ${file//node/trial}; done";
+    must(field.node(4), edit);
+    field.start(4);
+    field.until("it names the other", SETTLE, |field| {
+        field.node(4).read("/var/log/glusterfs/glusterd.log").contains("takes no part")
+    });
+    assert!(!shown().contains("trial"), "{}", shown());
+    // Nor does it while the member is off for a moment.
+    field.node(3).end("TERM");
+    field.until("a change", SETTLE, |field| field.gluster(1, "volume set v user.a b").exit == 0);
+    std::thread::sleep(Duration::from_secs(3));
+    assert!(!shown().contains("trial"), "{}", shown());
+    writer.end(&field.client);
+}
+
+#[test]
+fn files_that_are_edited_on_a_copy_do_not_count_on_etcd() {
+    check_copy_with_edited_files(Backend::Etcd);
+}
+
+#[test]
+fn files_that_are_edited_on_a_copy_do_not_count_in_the_built_in_store() {
+    check_copy_with_edited_files(Backend::Local);
 }
 
 /// A usual recipe after a lost system disk. The copy has the neighbour's key and vote in it.
