@@ -65,6 +65,11 @@ impl FolderHistory {
         self.folders.last().is_some_and(|it| it != folder)
     }
 
+    /// Whether folders are known to have run, and this one is none of them.
+    pub fn has_only_others(&self, folder: &str) -> bool {
+        !self.folders.is_empty() && self.folders.iter().all(|it| it != folder)
+    }
+
     /// Notes that `folder` runs now.
     pub async fn add(mut self, host: &dyn Host, folder: &str) -> io::Result<()> {
         if self.folders.last().is_some_and(|it| it == folder) {

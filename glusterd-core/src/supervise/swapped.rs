@@ -89,10 +89,16 @@ async fn removed_brick_in(
     brick: &Brick,
 ) -> io::Result<Option<String>> {
     let text = host.text_if_there(&brick_id_file(brick), BRICK_ID_BYTES_MAX).await?;
-    let is_removed = |noted: &NotedBrick<'_>| {
-        noted.volume_id == volume.id.to_string() && !volume.bricks.iter().any(|it| is_at(noted, it))
-    };
-    let Some(noted) = NotedBrick::parse(&text).filter(is_removed) else { return Ok(None) };
+    let is_of_other =
+        |noted: &NotedBrick<'_>| noted.volume_id == volume.id.to_string() && !is_at(noted, brick);
+    let Some(noted) = NotedBrick::parse(&text).filter(is_of_other) else { return Ok(None) };
+    // A brick that was added at the same path later has begun its history anew. Of another node's brick there is none here.
+    if let Some(there) = volume.bricks.iter().find(|it| is_at(&noted, it)) {
+        let ran = FolderHistory::read(host, volume, there).await?;
+        if there.node != brick.node || !ran.is_some_and(|it| it.has_only_others(noted.folder)) {
+            return Ok(None);
+        }
+    }
     let folder = host.folder_identity(&brick.path).await?;
     let ran = FolderHistory::read(host, volume, brick).await?;
     let has_come_up = noted.folder == folder && ran.is_some_and(|it| it.ends_with_other(&folder));

@@ -411,6 +411,38 @@ fn a_removed_disk_is_not_served_in_the_place_of_one_that_stays() {
     assert_eq!(node.sh("pgrep -c glusterfsd").out, "2\n");
 }
 
+/// A new disk has got the removed one's path.
+#[test]
+fn a_removed_disk_is_not_served_beside_a_new_brick_at_its_path() {
+    let node = Sandbox::started(Kind::Ours);
+    let have_run = |node: &Sandbox| {
+        node.sh("ls /var/lib/glusterd/coordination/folders | grep -c -- '-[ab]$'").out == "2\n"
+    };
+    node.must("volume create v node1:/srv/b/{a,b} force");
+    node.must("volume start v");
+    node.until("both have run", SETTLE, have_run);
+    node.must("volume remove-brick v node1:/srv/b/b force");
+    node.until("it has ended", SETTLE, |node| node.sh("pgrep -c glusterfsd").out == "1\n");
+    assert_eq!(node.sh("mv /srv/b/b /srv/b/removed").exit, 0);
+    node.must("volume add-brick v node1:/srv/b/b force");
+    node.until("the new one has run", SETTLE, have_run);
+    let swap = |other: &str| {
+        assert_eq!(
+            node.sh(&format!("cd /srv/b && mv a t && mv {other} a && mv t {other}")).exit,
+            0
+        );
+    };
+    node.must("volume stop v");
+    swap("removed");
+    let refused = node.gluster("volume start v");
+    assert!(refused.err.contains("node1:/srv/b/b, which was removed"), "{refused:?}");
+    // The volume's own bricks still stand in for each other.
+    swap("removed");
+    swap("b");
+    node.must("volume start v force");
+    assert_eq!(node.sh("pgrep -c glusterfsd").out, "2\n");
+}
+
 /// A machine has got the address of one that is off, and both have the same brick path.
 #[test]
 fn no_brick_is_served_at_the_address_of_another_one() {
