@@ -116,6 +116,7 @@ impl Supervisor {
             (Some(running), _) => {
                 self.let_writers_go(volume, brick, &running).await;
                 self.link_former_name(view, volume, brick).await;
+                self.note_adoption(volume, brick, running.pid).await;
                 running
             }
             (None, Some(why)) => return Err(why.clone()),

@@ -1,7 +1,7 @@
 //! With which encryption and translators each brick was started. Its process keeps them whatever later volfiles say, and does not tell them.
 //!
 //! A file for each brick and each of the two says `PID VALUE`, in memory as the processes are. Of a brick that another daemon has started
-//! nothing is known. Facts: rpc/rpc-transport/socket/src/socket.c, `reconfigure` (v10.3, v11.1); libglusterfs/src/graph.c:928 (v10.3).
+//! only the options at its adoption are known. Facts: rpc/rpc-transport/socket/src/socket.c, `reconfigure` (v10.3, v11.1); libglusterfs/src/graph.c:928 (v10.3).
 
 use super::record::BrickKey;
 use super::service::topology;
@@ -61,19 +61,33 @@ impl Supervisor {
 
     /// For a brick that has just been started in the process `pid`.
     pub(super) async fn note_start(&self, volume: &Volume, brick: &Brick, pid: i32) {
-        let Some(at) = volume.bricks.iter().position(|it| it.id == brick.id) else { return };
         for fixed in [FixedAtStart::Encryption, FixedAtStart::Translators] {
-            let (folder, file) = self.start_note(fixed, &brick.path);
-            let noted = async {
-                self.host.make_folder_of_root(&folder).await?;
-                // The note of a former brick in the same process must not stay.
-                let value = self.value_now(fixed, volume, at).await;
-                let text = value.map(|value| format!("{pid} {value}")).unwrap_or_default();
-                self.host.write(&file, text.as_bytes()).await
-            };
-            if let Err(error) = noted.await {
-                tracing::warn!(path = brick.path, ?fixed, %error, "how a brick was started is not noted");
-            }
+            self.note_value(fixed, volume, brick, pid).await;
+        }
+    }
+
+    /// For a brick that runs already, so that a later change of its encryption is noticed. Its translators are not noted: another daemon
+    /// may have written other volfiles for the same options.
+    pub(super) async fn note_adoption(&self, volume: &Volume, brick: &Brick, pid: i32) {
+        let (_, file) = self.start_note(FixedAtStart::Encryption, &brick.path);
+        let note = self.host.text_if_there(&file, NOTE_BYTES_MAX).await;
+        if volume.snapshot.is_none() && note.is_ok_and(|it| !it.starts_with(&format!("{pid} "))) {
+            self.note_value(FixedAtStart::Encryption, volume, brick, pid).await;
+        }
+    }
+
+    async fn note_value(&self, fixed: FixedAtStart, volume: &Volume, brick: &Brick, pid: i32) {
+        let Some(at) = volume.bricks.iter().position(|it| it.id == brick.id) else { return };
+        let (folder, file) = self.start_note(fixed, &brick.path);
+        let noted = async {
+            self.host.make_folder_of_root(&folder).await?;
+            // The note of a former brick in the same process must not stay.
+            let value = self.value_now(fixed, volume, at).await;
+            let text = value.map(|value| format!("{pid} {value}")).unwrap_or_default();
+            self.host.write(&file, text.as_bytes()).await
+        };
+        if let Err(error) = noted.await {
+            tracing::warn!(path = brick.path, ?fixed, %error, "how a brick was started is not noted");
         }
     }
 

@@ -137,6 +137,22 @@ fn a_login_opens_no_volume_that_names_its_certificates() {
     assert!(!reads_with("Somebody"));
 }
 
+#[test]
+fn a_brick_of_stocks_daemon_that_lacks_a_later_encryption_is_named() {
+    let machine = Sandbox::new(Kind::Ours);
+    let certificates = CERTIFICATES.replace("touch /var/lib/glusterd/secure-access", "");
+    must(&machine, &format!("{FOLDER}; {}", certificates.replace("-days 2", "-days 90")));
+    must(&machine, super::sandbox::STOCK);
+    machine.must("volume create v node1:/srv/b/v force");
+    machine.must("volume start v");
+    machine.end("TERM");
+    machine.start();
+    machine.must("volume status v");
+    finds(&machine, &[], 0);
+    machine.must("volume set v server.ssl on");
+    finds(&machine, &["encryption-outdated"], 2);
+}
+
 /// With stock's daemon nothing tells of it.
 #[test]
 fn a_brick_that_runs_without_the_encryption_of_its_options_is_named() {
