@@ -1,11 +1,11 @@
-//! Mounts on a node that are connected to no daemon. They hear of no change of their volume: they miss the files on new
+//! Mounts on a node that miss changes. Those that are connected to no daemon hear of no change of their volume: they miss the files on new
 //! bricks, and create second ones of the same names.
 //!
 //! GlusterFS's client goes through its list of daemons once and stays with the last one. It also keeps the address that it has
 //! called from. So a mount from `localhost` that stock's daemon has told of other nodes never connects again after that
 //! daemon has ended.
 
-use crate::host::{ClientMount, Host};
+use crate::host::{ClientMount, Host, LoadedFiles};
 use crate::store::View;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -46,6 +46,21 @@ pub(super) async fn disconnected(host: &dyn Host, view: &View) -> Vec<Disconnect
         let is_lost = mount.daemon.is_none() && view.volume(&mount.volume).is_some();
         if is_lost && is_of_pool(host, view, &mount.server).await {
             found.push(mount.into());
+        }
+    }
+    found
+}
+
+/// Mounts of the pool's volumes that cannot load further translators, each as its volume and folder. Such a mount keeps its former
+/// ones at a change that needs a new one, and stays connected.
+pub(super) async fn of_removed_version(host: &dyn Host, view: &View) -> Vec<(String, String)> {
+    let mut found = Vec::new();
+    for mount in host.client_mounts().await {
+        if view.volume(&mount.volume).is_some()
+            && host.loaded_files(mount.pid).await == LoadedFiles::Removed
+            && is_of_pool(host, view, &mount.server).await
+        {
+            found.push((mount.volume, mount.folder));
         }
     }
     found

@@ -78,6 +78,17 @@ pub enum Symptom {
         volume: String,
         brick: String,
     },
+    /// It is one of `count` bricks here that run a GlusterFS which has been updated since.
+    FormerProgram {
+        volume: String,
+        brick: String,
+        count: usize,
+    },
+    /// The version of GlusterFS that the mount runs is not installed any more.
+    FormerMount {
+        volume: String,
+        folder: String,
+    },
     /// It asks for its volfile by a former `name` of its node, which does not lead there any more.
     BrickNameLost {
         volume: String,
@@ -266,13 +277,18 @@ pub fn report(own: OwnState<'_>) -> NodeReport {
     }
 }
 
-/// Of bricks that go on with something that they got at their start.
+/// Of bricks and mounts that go on with something that they got at their start.
 fn of_starts(own: OwnState<'_>) -> Vec<Symptom> {
     let mut symptoms = Vec::new();
     let outdated = own.sample.former_encryption.iter().filter_map(|key| named(own.view, key));
     symptoms.extend(outdated.map(|(volume, brick)| Symptom::FormerEncryption { volume, brick }));
     let outdated = own.sample.former_translators.iter().filter_map(|key| named(own.view, key));
     symptoms.extend(outdated.map(|(volume, brick)| Symptom::FormerTranslators { volume, brick }));
+    let count = own.sample.former_programs.len();
+    let first = own.sample.former_programs.iter().find_map(|key| named(own.view, key));
+    symptoms.extend(first.map(|(volume, brick)| Symptom::FormerProgram { volume, brick, count }));
+    let mounts = own.sample.former_mounts.iter().cloned();
+    symptoms.extend(mounts.map(|(volume, folder)| Symptom::FormerMount { volume, folder }));
     for (key, other) in &own.sample.swapped {
         let (named, other) = (named(own.view, key), other.clone());
         symptoms.extend(named.map(|(volume, brick)| Symptom::BrickSwapped {

@@ -4,10 +4,10 @@
 //! A disk that does not answer holds up its own bricks alone: they are asked again once it has.
 
 use super::certificates::{CertificateEnds, certificate_ends};
-use super::mounts::{DisconnectedMount, MountWatch, disconnected};
+use super::mounts::{DisconnectedMount, MountWatch, disconnected, of_removed_version};
 use super::stalls::{BrickCheck, StallWatch};
 use super::trend::Trends;
-use crate::host::{BrickUsage, Host, ProcessUsage};
+use crate::host::{BrickUsage, Host, LoadedFiles, ProcessUsage};
 use crate::model::{Counts, ReplicationState, VolumeName, daemon_port};
 use crate::store::{Store, View};
 use crate::supervise::{
@@ -62,6 +62,10 @@ pub struct NodeSample {
     /// By the number of the process.
     pub processes: BTreeMap<i32, ProcessUsage>,
     pub disconnected_mounts: Vec<DisconnectedMount>,
+    /// Bricks that run a GlusterFS which has been updated since.
+    pub former_programs: Vec<BrickKey>,
+    /// Mounts whose version of GlusterFS is not installed any more, as their volumes and folders.
+    pub former_mounts: Vec<(String, String)>,
     /// Started volumes with bricks here whose thin arbiter takes no connection, each with its `HOST:PORT`.
     pub thin_arbiters_away: Vec<(String, String)>,
     pub certificates: CertificateEnds,
@@ -168,6 +172,8 @@ impl Sampler {
                 workers,
                 processes,
                 disconnected_mounts,
+                former_programs: self.with_former_programs(&view).await,
+                former_mounts: of_removed_version(&*self.host, &view).await,
                 thin_arbiters_away: self.thin_arbiters_away(&view).await,
                 certificates,
                 workdir_trouble,
@@ -285,6 +291,22 @@ impl Sampler {
         let mut found = BTreeMap::new();
         for pid in pids {
             found.extend(self.host.process_usage(pid).await.map(|usage| (pid, usage)));
+        }
+        found
+    }
+
+    async fn with_former_programs(&self, view: &View) -> Vec<BrickKey> {
+        let mut by_process: BTreeMap<i32, Vec<BrickKey>> = BTreeMap::new();
+        for key in own_bricks(view) {
+            if let Some(running) = self.supervisor.brick(&key.volume, &key.path) {
+                by_process.entry(running.pid).or_default().push(key);
+            }
+        }
+        let mut found = Vec::new();
+        for (pid, bricks) in by_process {
+            if self.host.loaded_files(pid).await != LoadedFiles::Installed {
+                found.extend(bricks);
+            }
         }
         found
     }

@@ -27,6 +27,10 @@ pub(super) fn of_symptom(node: &str, symptom: &Symptom) -> Option<Finding> {
         Symptom::BrickSwapped { volume, brick, other } => brick_swapped(node, volume, brick, other),
         Symptom::FormerEncryption { volume, brick } => former_encryption(volume, brick),
         Symptom::FormerTranslators { volume, brick } => former_translators(node, volume, brick),
+        Symptom::FormerProgram { volume, brick, count } => {
+            former_program(node, volume, brick, *count)
+        }
+        Symptom::FormerMount { volume, folder } => former_mount(node, volume, folder),
         Symptom::BrickNameLost { volume, brick, name } => {
             brick_name_lost(node, volume, brick, name)
         }
@@ -191,11 +195,37 @@ fn former_translators(node: &str, volume: &str, brick: &str) -> Finding {
         "The brick {brick} of {volume} was started with other translators than it is to have. It takes no option until it restarts, \
          auth.allow and root-squash included"
     );
-    let remedy = format!(
+    let remedy = restart_brick(node, volume);
+    of_volume(volume, finding("translators-outdated", Severity::Error, brick, reason, remedy))
+}
+
+fn restart_brick(node: &str, volume: &str) -> String {
+    format!(
         "If it has copies, nothing waits to be healed, and its process serves no other brick: end its process on {node}, then 'gluster volume start {volume} force'. \
          Else unmount the volume, stop it and start it"
+    )
+}
+
+fn former_program(node: &str, volume: &str, brick: &str, count: usize) -> Finding {
+    let reason = format!(
+        "GlusterFS was updated on {node}, and {count} brick(s) there still run the former programs, without the update's fixes; \
+         as {brick} of {volume}"
     );
-    of_volume(volume, finding("translators-outdated", Severity::Error, brick, reason, remedy))
+    let remedy = format!(
+        "Restart them on one node after the other, by a reboot or each by itself. {}",
+        restart_brick(node, volume)
+    );
+    finding("program-outdated", Severity::Warning, node, reason, remedy)
+}
+
+fn former_mount(node: &str, volume: &str, folder: &str) -> Finding {
+    let reason = format!(
+        "The mount {folder} of {volume} on {node} runs a version of GlusterFS that is not installed any more, and cannot load further \
+         translators. It would miss a change that needs one, as a first copy or features.shard, and all later changes"
+    );
+    let remedy = format!("On {node}: unmount {folder} and mount it again");
+    let about = format!("{folder} on {node}");
+    of_volume(volume, finding("mount-outdated", Severity::Warning, &about, reason, remedy))
 }
 
 fn brick_name_lost(node: &str, volume: &str, brick: &str, name: &str) -> Finding {

@@ -262,6 +262,10 @@ impl Host for FakeHost {
         None
     }
 
+    async fn loaded_files(&self, _: i32) -> super::LoadedFiles {
+        super::LoadedFiles::Installed
+    }
+
     async fn client_mounts(&self) -> Vec<super::ClientMount> {
         Vec::new()
     }

@@ -22,6 +22,7 @@ mod fs;
 mod fs_detail;
 mod heal_index;
 mod hooks;
+mod loaded_files;
 mod lost_pid_files;
 mod mount_broker;
 mod mount_rules;
@@ -67,6 +68,7 @@ pub use heal_index::FragmentVersions;
 pub use hooks::{
     EVENTS as HOOK_EVENTS, GSYNC_CREATE, HookQueue, HookRun, NODE_ARGUMENT, Phase, has_scripts,
 };
+pub use loaded_files::LoadedFiles;
 pub use lost_pid_files::{restore_pid_file, restore_pid_files};
 pub use mount_broker::MountBroker;
 pub use mount_table::PlaceOnDevice;
@@ -244,6 +246,9 @@ pub trait Host: BrickFiles + fmt::Debug + Send + Sync + 'static {
     async fn open_brick(&self, pid: i32, pid_file: &str) -> Option<String>;
     /// A file that the process has open for a client of this brick, by its path in the volume or its gfid.
     async fn open_file(&self, pid: i32, brick: &str) -> Option<String>;
+
+    /// What has become of the files of GlusterFS that the process runs.
+    async fn loaded_files(&self, pid: i32) -> LoadedFiles;
 
     /// GlusterFS's mounts on this machine that get their volfiles from daemons.
     async fn client_mounts(&self) -> Vec<ClientMount>;

@@ -234,6 +234,10 @@ impl Host for RealHost {
         outlast_shortage(move || super::open_files::open_file(pid, &brick)).await
     }
 
+    async fn loaded_files(&self, pid: i32) -> super::LoadedFiles {
+        outlast_shortage(move || super::loaded_files::loaded_files(pid)).await
+    }
+
     async fn client_mounts(&self) -> Vec<super::ClientMount> {
         outlast_shortage(super::client_mounts::client_mounts).await
     }

@@ -150,8 +150,12 @@ async fn newest<F: Future<Output = Vec<String>>>(
     for folder in version_folders(&names).await {
         for version in names(folder.clone()).await {
             let Some((major, minor)) = numbers(&version) else { continue };
-            let translators = format!("{folder}/{version}/xlator/nfs");
-            let nfs = names(translators).await;
+            // A site's filters or translators keep the folder of a version that is not installed.
+            let transports = names(format!("{folder}/{version}/rpc-transport")).await;
+            if !transports.iter().any(|name| name == "socket.so") {
+                continue;
+            }
+            let nfs = names(format!("{folder}/{version}/xlator/nfs")).await;
             let has_nfs_server = nfs.iter().any(|name| name == "server.so");
             let release = Release { major, minor, has_nfs_server };
             let is_newer = |(old, _): &(Release, String)| (old.major, old.minor) < (major, minor);
@@ -188,13 +192,24 @@ mod tests {
     #[tokio::test]
     async fn the_newest_release_counts() {
         let debian = "/usr/lib/x86_64-linux-gnu/glusterfs";
-        let (ten, eleven) = (format!("{debian}/10.3/xlator/a"), format!("{debian}/11.1/xlator/a"));
+        let [ten, eleven] = ["10.3", "11.1"].map(|it| format!("{debian}/{it}/{TRANSPORT}"));
         check(&[], (10, 3, false)).await;
         check(&[&ten, &format!("{debian}/gsyncd")], (10, 3, false)).await;
         check(&[&eleven, &ten], (11, 1, false)).await;
-        check(&["/usr/lib64/glusterfs/11.2/xlator/nfs/server.so"], (11, 2, true)).await;
-        check(&["/usr/lib64/glusterfs/11.0rc0/xlator/a"], (11, 0, false)).await;
-        check(&["/usr/lib/arm-linux-gnueabihf/glusterfs/11.1/xlator/a"], (11, 1, false)).await;
+        let other = |folder: &str| format!("/usr/{folder}/{TRANSPORT}");
+        let nfs = "/usr/lib64/glusterfs/11.2/xlator/nfs/server.so";
+        check(&[&other("lib64/glusterfs/11.2"), nfs], (11, 2, true)).await;
+        check(&[&other("lib64/glusterfs/11.0rc0")], (11, 0, false)).await;
+        check(&[&other("lib/arm-linux-gnueabihf/glusterfs/11.1")], (11, 1, false)).await;
+    }
+
+    #[tokio::test]
+    async fn a_folder_with_a_sites_own_files_is_no_release() {
+        let folder = "/usr/lib64/glusterfs";
+        let files =
+            [format!("10.5/{TRANSPORT}"), "11.1/filter/a".into(), "11.1/xlator/user/a.so".into()];
+        let files = files.map(|file| format!("{folder}/{file}"));
+        check(&files.each_ref().map(String::as_str), (10, 5, false)).await;
     }
 
     #[tokio::test]

@@ -243,6 +243,7 @@ through! {
     holds_open(&self, pid: i32, path: &str) -> bool;
     open_brick(&self, pid: i32, pid_file: &str) -> Option<String>;
     open_file(&self, pid: i32, brick: &str) -> Option<String>;
+    loaded_files(&self, pid: i32) -> glusterd_core::host::LoadedFiles;
     client_mounts(&self) -> Vec<ClientMount>;
     is_local(&self, host: &str) -> io::Result<bool>;
     addresses(&self, host: &str) -> io::Result<Vec<IpAddr>>;

@@ -59,13 +59,41 @@ fn names(machine: &Sandbox, codes: &[&str]) -> bool {
     codes.iter().all(|code| told.contains(&format!(" {code}, since ")))
 }
 
+/// The translators lie in a folder of the test's own, in which files are exchanged as by a package.
+#[test]
+fn bricks_and_mounts_that_outlive_their_programs_are_named() {
+    let node = Sandbox::new(Kind::Ours);
+    let run = |script: &str| {
+        let folder = "set -e; cd $(dirname $(ls -d /usr/lib/*/glusterfs/*/xlator | tail -1))";
+        let done = node.sh(&format!("{folder}; {script}"));
+        assert_eq!(done.exit, 0, "{done:?}");
+    };
+    run("cp -a xlator /mnt/xlator && mount --bind /mnt/xlator xlator");
+    node.start();
+    node.must("volume create v node1:/srv/b/v force");
+    node.must("volume start v");
+    run("mount -t glusterfs node1:/v /mnt/m");
+    finds(&node, &[], 0);
+    run("cp -a xlator/storage/posix.so xlator/new && mv xlator/new xlator/storage/posix.so");
+    finds(&node, &["program-outdated"], 1);
+    run("umount /mnt/m");
+    node.must("volume stop v");
+    node.must("volume start v");
+    run("mount -t glusterfs node1:/v /mnt/m");
+    finds(&node, &[], 0);
+    run("rm xlator/mount/fuse.so");
+    finds(&node, &["mount-outdated"], 1);
+    run("umount /mnt/m");
+    finds(&node, &[], 0);
+}
+
 /// The release is that of the newest translators that are installed.
 #[test]
 fn nodes_with_different_releases_are_named_until_they_have_the_same() {
     let field = Field::new(Plan::of(Backend::Local, 2));
     let other = "folder=$(ls -d /usr/lib/*-linux-gnu/glusterfs); mkdir -p /run/lib/new /run/lib/work; \
                  mount -t overlay -o lowerdir=$folder,upperdir=/run/lib/new,workdir=/run/lib/work overlay $folder && \
-                 mkdir -p $folder/10.99/xlator";
+                 mkdir -p $folder/10.99/rpc-transport && touch $folder/10.99/rpc-transport/socket.so";
     assert_eq!(field.node(2).sh(other).exit, 0);
     field.all().for_each(|node| field.start(node));
     field.must(1, "peer probe node2");

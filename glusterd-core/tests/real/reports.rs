@@ -161,7 +161,7 @@ fn a_filter_changes_the_volfile_that_is_served() {
     // A later release is installed while the daemon runs, and the filter moves to its folder.
     let upgrade = r#"set -e; lib=$(dirname $(ls -d /usr/lib/*/glusterfs/*/xlator | tail -1)); new=${lib%.*}.99
         mkdir -p $new/filter; sed s/17/19/ $lib/filter/mine > $new/filter/mine; chmod +x $new/filter/mine
-        rm $lib/filter/mine; ln -s $lib/xlator $new/xlator"#;
+        rm $lib/filter/mine; ln -s $lib/{xlator,rpc-transport} $new"#;
     assert_eq!(machine.sh(upgrade).exit, 0);
     machine.until("the release's filter runs", SETTLE, |it| {
         it.must("system:: getspec v").contains("ping-timeout 19")
