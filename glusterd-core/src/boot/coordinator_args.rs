@@ -49,6 +49,9 @@ pub enum CoordinatorCommand {
         /// Overwrite other records that the target has of this pool
         #[arg(long)]
         replace: bool,
+        /// Also from a service with an earlier state of the pool than this node has followed
+        #[arg(long)]
+        force: bool,
     },
     /// Writes a pool's records to a file, as of one moment; daemons may run
     Dump {
@@ -59,7 +62,7 @@ pub enum CoordinatorCommand {
         /// Instead of the one that this node belongs to, or that alone has volumes
         #[arg(long, value_name = "UUID")]
         pool: Option<Uuid>,
-        /// Also from a service that the pool has left or this node does not follow, and over the backup of another pool
+        /// Also from a service that the pool has left or this node does not follow, and over a later backup or that of another pool
         #[arg(long)]
         force: bool,
     },
@@ -145,7 +148,8 @@ pub struct RestoreFlags {
     /// becomes the pool's, and the other nodes come over to it when they start
     #[arg(long)]
     pub replace: bool,
-    /// Also on a node that has lost its files, and over the pool's records in a service that this node does not use
+    /// Also on a node that has lost its files, over the pool's records in a service that this node does not use, and
+    /// if that takes a node out of another pool
     #[arg(long)]
     pub force: bool,
 }
@@ -169,6 +173,7 @@ mod tests {
         };
         let (from, to) = ("local:".to_owned(), "zk://h/p".to_owned());
         let copy = |pool, replace| CoordinatorCommand::Copy {
+            force: false,
             from: from.clone(),
             to: to.clone(),
             pool,

@@ -32,6 +32,7 @@ mod reserve;
 mod settings;
 mod signals;
 mod start;
+mod unit_settings;
 mod usage;
 mod valid_settings;
 pub mod volfile;

@@ -27,6 +27,7 @@ use super::logging::LogControl;
 use super::remounts::{self, Restart};
 use super::settings::{self, Settings, Sources, TOML, VOLFILE};
 use super::signals::Signals;
+use super::unit_settings::{self, ENVIRONMENT_FILE, SYSTEMD_FOLDER};
 use super::usage::UsageError;
 use super::valid_settings::merge_what_is_valid;
 use super::volfile::VOLFILE_BYTES_MAX;
@@ -90,7 +91,7 @@ fn prepare(words: &[OsString]) -> Result<Prepared, UsageError> {
     let args = match args::parse(words, release_here())? {
         Invocation::Run(args) => args,
         Invocation::Once(command) => {
-            let settings = load(&Args::default()).map_err(failure(1))?;
+            let settings = load_as_unit().map_err(failure(1))?;
             if let Some(mistake) = settings.mistake {
                 return Err(failure(1)(mistake));
             }
@@ -129,10 +130,29 @@ fn prepare(words: &[OsString]) -> Result<Prepared, UsageError> {
 /// Reads the files and merges; a file named on the command line must be there. Where there is a node already, a mistake in
 /// `glusterd.toml` or the environment must not keep its bricks down after a reboot: the settings name it.
 fn load(args: &Args) -> Result<Settings, String> {
-    load_with(args, Path::new(TOML))
+    load_with(args, Path::new(TOML), Vec::new())
 }
 
-fn load_with(args: &Args, toml: &Path) -> Result<Settings, String> {
+/// The settings that systemd starts the daemon with. Variables of this process count above those of the unit.
+fn load_as_unit() -> Result<Settings, String> {
+    let has_systemd = Path::new(SYSTEMD_FOLDER).exists();
+    let text = has_systemd.then(|| legible(Path::new(ENVIRONMENT_FILE))).flatten();
+    let variables = unit_settings::variables(&text.unwrap_or_default());
+    let words = unit_settings::command_line(&variables);
+    match words.map(|words| args::parse(&words, release_here())) {
+        Some(Ok(Invocation::Run(args))) => load_with(&args, Path::new(TOML), variables),
+        _ => {
+            Err(format!("{ENVIRONMENT_FILE}: the daemon does not start with its GLUSTERD_OPTIONS"))
+        }
+    }
+}
+
+/// `environment`: variables beside those of this process.
+fn load_with(
+    args: &Args,
+    toml: &Path,
+    mut environment: Vec<(String, String)>,
+) -> Result<Settings, String> {
     let volfile = args.volfile.clone().unwrap_or_else(|| VOLFILE.into());
     let volfile_text = text_of(&volfile, args.volfile.is_some())?;
     let (toml_name, toml_text) = (toml.to_string_lossy(), text_of(toml, false));
@@ -140,9 +160,10 @@ fn load_with(args: &Args, toml: &Path) -> Result<Settings, String> {
         Ok(text) => text.clone(),
         Err(_) => legible(toml),
     };
-    let environment: Vec<(String, String)> = std::env::vars_os()
-        .filter_map(|(key, value)| Some((key.into_string().ok()?, value.into_string().ok()?)))
-        .collect();
+    environment.extend(
+        std::env::vars_os()
+            .filter_map(|(key, value)| Some((key.into_string().ok()?, value.into_string().ok()?))),
+    );
     let volfile_name = volfile.to_string_lossy();
     let sources = Sources {
         volfile: volfile_text.as_deref().map(|text| (volfile_name.as_ref(), text)),
@@ -376,10 +397,10 @@ mod tests {
             format!("Gr\u{f6}\u{df}e\n[daemon]\nworking_directory = \"{}\"\n", work.display());
         let latin1: Vec<u8> = text.chars().map(|c| u8::try_from(u32::from(c)).unwrap()).collect();
         fs::write(&toml, latin1).unwrap();
-        assert!(load_with(&Args::default(), &toml).is_err(), "a new node");
+        assert!(load_with(&Args::default(), &toml, Vec::new()).is_err(), "a new node");
         fs::create_dir(&work).unwrap();
         fs::write(work.join("glusterd.info"), "").unwrap();
-        let settings = load_with(&Args::default(), &toml).unwrap();
+        let settings = load_with(&Args::default(), &toml, Vec::new()).unwrap();
         assert_eq!(settings.workdir, work);
         assert!(settings.mistake.unwrap().contains("glusterd.toml"));
     }

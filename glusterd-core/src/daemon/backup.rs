@@ -9,8 +9,8 @@
 use super::reconcile::taken_volume;
 use super::restored_volume::{OptionDifference, RestoredVolumes, merged_options, started_like};
 use crate::model::{
-    Brick, BrickRef, Global, HostRename, Peer, SnapshotName, UnownedBricks, Volume, VolumeName,
-    VolumeSnapshot,
+    Brick, BrickRef, Global, HostRename, NodeId, Peer, SnapshotName, UnownedBricks, Volume,
+    VolumeName, VolumeSnapshot,
 };
 use crate::options::{is_bound_to_data, rename_master};
 use crate::store::keys::{CONFIG, RecordKind};
@@ -228,9 +228,16 @@ fn put_volume(records: &mut Records, volume: &Volume, swept: u64) {
 }
 
 /// With the sweeps that they hold. A record of a newer glusterd cannot be read, and is left out.
-fn volumes(records: &Records) -> Vec<(Volume, u64)> {
+pub fn volumes(records: &Records) -> Vec<(Volume, u64)> {
     let volumes = records.values.iter().filter(|(name, _)| is_volume(records.pool, name));
     volumes.filter_map(|(_, value)| decode_volume(value).ok()).collect()
+}
+
+/// Of volumes or snapshots.
+pub fn has_bricks_on(records: &Records, node: NodeId) -> bool {
+    let has_one = |volume: &Volume| volume.local_bricks(node).next().is_some();
+    volumes(records).iter().any(|(volume, _)| has_one(volume))
+        || decoded::<VolumeSnapshot>(records, RecordKind::Snapshot).any(|it| has_one(&it.volume))
 }
 
 fn global(records: &Records) -> Option<Global> {

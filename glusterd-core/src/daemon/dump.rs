@@ -5,14 +5,18 @@
 
 use super::answer::CommandAnswer;
 use super::ask::RunningDaemon;
+use super::backup::volumes;
 use super::dump_file::{load, refuse_special_file, save};
+use super::force::others_that_run;
 use super::relocate::{LOCAL, NamedService, Relocation};
 use crate::membership::noted_generation;
+use crate::model::Volume;
 use crate::store::transfer::Records;
 use crate::store::{Outdated, Pool};
 use anyhow::{Context, bail, ensure};
 use coord_api::without_parameters;
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -42,6 +46,9 @@ impl Relocation {
         let records = match self.running(url).await? {
             Some(daemon) => Records::from_json(&daemon.dump(pool).await?)?,
             None => {
+                if !force && url == LOCAL && in_use == LOCAL {
+                    self.refuse_stopped_copy().await?;
+                }
                 let service = self.open(url).await?;
                 let pool = self.choose(&service, pool).await?;
                 if !force {
@@ -60,7 +67,7 @@ impl Relocation {
         let write = || {
             refuse_special_file(path)?;
             if !force {
-                refuse_other_pool(path, &records)?;
+                refuse_better_backup(path, &records)?;
             }
             anyhow::Ok(save(path, &text)?)
         };
@@ -97,6 +104,18 @@ impl Relocation {
     }
 
     /// # Errors
+    /// Other nodes go on with the built-in store while this one's daemon is stopped.
+    async fn refuse_stopped_copy(&self) -> anyhow::Result<()> {
+        let others = others_that_run(&self.settings).await?;
+        ensure!(
+            others.is_empty(),
+            "glusterd is stopped here and runs on {}, so this node may lack changes: dump there. {FORCE_READS}",
+            others.join(", ")
+        );
+        Ok(())
+    }
+
+    /// # Errors
     /// The pool has gone on in another service.
     async fn refuse_outdated(&self, service: &NamedService<'_>, pool: Pool) -> anyhow::Result<()> {
         let noted = noted_generation(&self.settings.workdir, pool);
@@ -117,11 +136,11 @@ impl Relocation {
     }
 }
 
-/// A node that was installed anew, or detached, has a pool of its own.
+/// A node that was installed anew, or detached, has a pool of its own; one that was away, or a service that was set back, an earlier state.
 ///
 /// # Errors
-/// The file is the backup of another pool, with nodes that `records` lack.
-fn refuse_other_pool(path: &Path, records: &Records) -> anyhow::Result<()> {
+/// The file is the backup of another pool, with nodes that `records` lack; or it has a later version of a volume.
+fn refuse_better_backup(path: &Path, records: &Records) -> anyhow::Result<()> {
     let Some(saved) = load(path).ok().and_then(|text| Records::from_json(&text).ok()) else {
         return Ok(());
     };
@@ -134,5 +153,15 @@ fn refuse_other_pool(path: &Path, records: &Records) -> anyhow::Result<()> {
         records.pool.0,
         nodes.len()
     );
+    let versions: BTreeMap<_, _> =
+        volumes(records).iter().map(|(it, _)| (it.id, it.version)).collect();
+    let is_later = |it: &Volume| versions.get(&it.id).is_some_and(|now| *now < it.version);
+    if let Some((later, _)) = volumes(&saved).iter().find(|(it, _)| is_later(it)) {
+        bail!(
+            "it has a later state of the volume {}, and stays. This node may have been away, or the service set back. \
+             --force overwrites the backup",
+            later.name
+        );
+    }
     Ok(())
 }

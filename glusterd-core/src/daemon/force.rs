@@ -203,14 +203,22 @@ async fn is_no_former_store(
 /// # Errors
 /// The members whose daemons run.
 pub async fn nobody_else_runs(settings: &Settings) -> anyhow::Result<()> {
-    let Some((host, here, files)) = files_of_node(settings).await? else { return Ok(()) };
-    let others = running_peers(&host, &here, &files).await;
+    let others = others_that_run(settings).await?;
     ensure!(
         others.is_empty(),
         "glusterd runs on {} and would go on with the built-in store: stop it on all nodes of the pool first",
         others.join(", ")
     );
     Ok(())
+}
+
+/// The names of the peers whose daemons answer.
+///
+/// # Errors
+/// This node's certificates cannot be used.
+pub async fn others_that_run(settings: &Settings) -> anyhow::Result<Vec<String>> {
+    let Some((host, here, files)) = files_of_node(settings).await? else { return Ok(Vec::new()) };
+    Ok(running_peers(&host, &here, &files).await)
 }
 
 /// With the means to call the peers that they name. `None`: they do not say which node this is.

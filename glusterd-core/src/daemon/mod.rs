@@ -29,6 +29,7 @@ mod lineage;
 mod log_time;
 mod machine;
 mod operate;
+mod other_pools;
 mod own_store;
 mod parts;
 mod peer_machine;

@@ -53,9 +53,9 @@ pub async fn relocate(
     let desk = Relocation { settings, open };
     let text = match command {
         CoordinatorCommand::Status => return status(&desk.settings, open).await,
-        CoordinatorCommand::Copy { from, to, pool, replace } => {
+        CoordinatorCommand::Copy { from, to, pool, replace, force } => {
             ensure!(from != to, "{from} would be copied to itself");
-            return desk.copy(&from, &to, pool, replace).await;
+            return desk.copy(&from, &to, pool, replace, force).await;
         }
         CoordinatorCommand::Dump { url, file, pool, force } => {
             return desk.dump(&url, file.as_deref(), pool, force).await;
@@ -99,6 +99,7 @@ impl Relocation {
         to: &str,
         pool: Option<Uuid>,
         replace: bool,
+        force: bool,
     ) -> anyhow::Result<CommandAnswer> {
         if from == LOCAL {
             nobody_else_runs(&self.settings).await?;
@@ -116,6 +117,9 @@ impl Relocation {
                 "the pool has moved from {} to {other}; --replace copies it all the same",
                 from.url
             );
+        }
+        if !force {
+            self.refuse_former_state(&from, pool, &left)?;
         }
         let records = from.read_whole(pool).await?;
         // The records may not name the node that has begun the pool.
@@ -151,6 +155,24 @@ impl Relocation {
         let count = records.values.len();
         let fields = json!({"pool": pool.0, "records": count, "written": changed, "to": to.url});
         Ok(CommandAnswer { text, fields })
+    }
+
+    /// # Errors
+    /// This node has followed the pool in another service since it was in `from`, whose generation is `left`.
+    fn refuse_former_state(
+        &self,
+        from: &NamedService<'_>,
+        pool: Pool,
+        left: &Generation,
+    ) -> anyhow::Result<()> {
+        let noted = noted_generation(&self.settings.workdir, pool);
+        ensure!(
+            noted.is_none_or(|noted| noted.number < left.is.number || noted == left.is),
+            "nothing has been changed. {} has an earlier state of the pool than this node has followed since a move or a \
+             restore: the pool may have been copied already, or source and target are swapped. --force copies it all the same",
+            from.url
+        );
+        Ok(())
     }
 
     /// The pool that was named; or this node's; or the only one that has volumes or peers. What nodes
@@ -260,6 +282,10 @@ impl Relocation {
                 return Ok(());
             }
             if Instant::now() >= end {
+                // The built-in store gives each session its whole time when it is opened, which may be longer than these settings say.
+                if service.url == LOCAL && nobody_else_runs(&self.settings).await.is_ok() {
+                    return Ok(());
+                }
                 let names = service.read(pool).await.map(|it| it.nodes()).unwrap_or_default();
                 let name = |node: &NodeId| names.get(node)?.first().cloned();
                 let nodes: Vec<String> = nodes
@@ -297,13 +323,10 @@ mod tests {
     use crate::boot::{CommandOnce, Invocation};
     use crate::mirror::{Mirror, Observed};
     use crate::model::{Peer, PeerState, Volume};
-    use crate::store::keys::member;
-    use crate::store::{Freshness, MemberRecord, View, records};
+    use crate::store::{Freshness, View, records};
     use crate::supervise::sample;
     use coord_api::mem::{Mem, MemBackend};
-    use coord_api::{
-        Backend, CoordinatorExt, Key, OpenOpts, ReadOpts, SessionOpts, Space, SpaceKind, Txn,
-    };
+    use coord_api::{Backend, Key, OpenOpts, SessionOpts, Space, SpaceKind, Txn};
     use futures_util::FutureExt;
     use futures_util::future::BoxFuture;
     use std::fs;
@@ -438,9 +461,7 @@ mod tests {
     }
 
     async fn pool_of(mem: &str, node: NodeId) -> Option<Pool> {
-        let store = Mem::named(mem).connect("");
-        let (entry, _) = store.get(&member(node), ReadOpts::default()).await.unwrap();
-        Some(records::decode::<MemberRecord>(&entry?.value).unwrap().pool)
+        crate::store::transfer::pool_of(&*Mem::named(mem).connect(""), node).await.unwrap()
     }
 
     /// The nodes have used the service before, and would go back into the pools that they had there.

@@ -11,10 +11,13 @@ use super::dump_file::load;
 use super::force::{nobody_has_gone_on, note_restore};
 use super::lineage::noted_change;
 use super::machine::machine;
+use super::other_pools::leave_in_other_pools;
 use super::relocate::{LOCAL, Relocation};
 use super::restored_volume::{OptionDifference, RestoredVolumes};
 use crate::boot::RestoreFlags;
-use crate::membership::{Identity, IdentityFiles, noted_generation, noted_node, noted_pool};
+use crate::membership::{
+    Identity, IdentityFiles, noted_generation, noted_node, noted_pool, noted_service,
+};
 use crate::mirror::Mirror;
 use crate::model::{HostRename, NodeId, SnapshotName, VolumeName};
 use crate::store::transfer::Records;
@@ -71,11 +74,18 @@ impl Relocation {
         if !force && node.is_some() {
             ensure!(!kept.has_lost_files || nodes.len() <= 1, LOST_FILES);
             ensure!(kept.has_lost_files || is_own_pool || !nodes.is_empty(), EMPTY_BACKUP);
-            let used = without_parameters(self.settings.coordinator.url.as_str());
-            ensure!(!replace || used == without_parameters(url), not_in_use(url, used));
+            let used = self.service_in_use().await;
+            ensure!(!replace || used == without_parameters(url), not_in_use(url, &used));
         }
         let is_known = url == LOCAL && self.take_store_over(replace).await?;
         let service = self.open(url).await?;
+        if url != LOCAL {
+            let gone = BTreeSet::from_iter(kept.returned.keys().copied());
+            kept.elsewhere =
+                leave_in_other_pools(&*service.store, &mut records, &gone, force).await?;
+            let nodes = records.nodes();
+            kept.returned.retain(|node, _| nodes.contains_key(node));
+        }
         // Records that cannot be read may be why the backup is needed.
         if replace && let Ok(replaced) = Records::read(&*service.store, records.pool).await {
             keep_forced_quorums(&mut records, &replaced);
@@ -107,11 +117,18 @@ impl Relocation {
                 "pool {pool}: {count} records, {changed} of them written to {url}, compared: equal\n{kept_text}{next}"
             ),
             fields: json!({"pool": pool, "records": count, "written": changed, "to": url, "kept": volumes.kept,
-                "kept_snapshots": kept.snapshots, "renamed": kept.renamed, "returned": kept.returned, "revived": kept.revived,
+                "kept_snapshots": kept.snapshots, "renamed": kept.renamed, "returned": Vec::from_iter(kept.returned.values()), "elsewhere": kept.elsewhere, "revived": kept.revived,
                 "revived_snapshots": kept.revived_snapshots, "restored_snapshots": kept.restored_snapshots,
                 "options": volumes.options, "started": volumes.started,
                 "stopped_removals": kept.stopped_removals, "stopped_sessions": volumes.stopped_sessions, "next": next.trim_end()}),
         })
+    }
+
+    /// Its URL without parameters. Where these settings name no service, the daemon may have others, as from its unit.
+    async fn service_in_use(&self) -> String {
+        let set = without_parameters(self.settings.coordinator.url.as_str());
+        let noted = noted_service(&machine(&self.settings)).await;
+        noted.filter(|_| set == LOCAL).unwrap_or_else(|| set.to_owned())
     }
 
     /// What the nodes know of the volumes does not make the backup look old to them, and ends no brick. Returns what is not
@@ -140,7 +157,8 @@ impl Relocation {
         } else if is_own_pool {
             let has_gone = |node: &NodeId| !files.peers.contains_key(node);
             let gone = records.nodes().into_iter().filter(|(node, _)| has_gone(node));
-            kept.returned.extend(gone.filter_map(|(_, names)| names.into_iter().next()));
+            kept.returned
+                .extend(gone.filter_map(|(node, names)| Some((node, names.into_iter().next()?))));
             kept.revived
                 .extend(volume_names(records).filter(|name| !files.volumes.contains_key(name)));
             stop_replication(records, &kept.revived, &mut kept.volumes);
@@ -218,7 +236,7 @@ impl Relocation {
 fn not_in_use(url: &str, used: &str) -> String {
     format!(
         "nothing has been changed. This node uses {used}, so a restore into {url} would not count: name the service that is \
-         in use. If the pool is to use {url} from now on, set '[coordinator] url' on all nodes first, or add --force",
+         in use. If the pool is to use {url} from now on, set '[coordinator] url' on all nodes, and add --force",
         url = without_parameters(url)
     )
 }
@@ -229,8 +247,10 @@ struct KeptAtRestore {
     volumes: RestoredVolumes,
     snapshots: BTreeSet<SnapshotName>,
     renamed: Vec<HostRename>,
-    /// Names of nodes that were detached since the backup, and are members again.
-    returned: Vec<String>,
+    /// Nodes that were detached since the backup, and are members again.
+    returned: BTreeMap<NodeId, String>,
+    /// Names of those that stay in the pools which they have joined since.
+    elsewhere: Vec<String>,
     /// Volumes that were deleted since the backup, and are there again.
     revived: Vec<VolumeName>,
     revived_snapshots: Vec<SnapshotName>,
@@ -259,7 +279,10 @@ impl KeptAtRestore {
         lines.extend(self.renamed.iter().map(|HostRename { from, to, .. }| {
             format!("node {from}: called {to} since the backup; it keeps that name\n")
         }));
-        lines.extend(self.returned.iter().map(|name| {
+        lines.extend(self.elsewhere.iter().map(|name| {
+            format!("node {name}: in another pool since the backup; it stays there\n")
+        }));
+        lines.extend(self.returned.values().map(|name| {
             format!(
                 "node {name}: detached since the backup, or probed while this node was away. It is a member that is known by its \
                  address alone; if it was detached and is not to come back, run 'gluster peer detach {name} force' as soon as the daemons run\n"

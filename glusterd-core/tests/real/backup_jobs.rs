@@ -70,6 +70,25 @@ fn a_service_that_was_set_back_does_not_replace_the_later_backup() {
     assert_eq!(node.read(BACKUP), saved);
 }
 
+/// All nodes run the job, with one file between them.
+#[test]
+fn a_node_that_is_behind_does_not_replace_the_later_backup() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.agree(&[1, 2, 3]).unwrap();
+    let (node, job) = (field.node(3), format!("dump local: {BACKUP}"));
+    node.end("TERM");
+    field.until("a change", SETTLE, |field| field.gluster(1, "volume set v user.a b").exit == 0);
+    refused(node, &job, "glusterd is stopped here and runs on node1, node2");
+    must(field.node(1), &format!("glusterd coordinator {job}"));
+    let saved = field.node(1).read(BACKUP);
+    std::fs::write(node.path(BACKUP), &saved).unwrap();
+    field.each(&[1, 2], |node| field.node(node).end("TERM"));
+    refused(node, &job, "a later state of the volume v");
+    assert_eq!(node.read(BACKUP), saved);
+    must(node, &format!("glusterd coordinator {job} --force"));
+}
+
 #[test]
 fn no_link_or_pipe_is_replaced_by_a_backup() {
     let node = Sandbox::started(Kind::Ours);

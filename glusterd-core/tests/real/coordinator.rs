@@ -102,6 +102,51 @@ fn a_restore_names_what_it_brings_back() {
     assert!(restored.out.contains("volume gone: deleted since the backup"), "{restored:?}");
 }
 
+/// Two pools share the service, and the third node has gone from one to the other since the backups.
+#[test]
+fn a_restore_takes_no_node_out_of_another_pool() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 4), 3);
+    let url = super::service::ETCD.url_at(&field.service_address());
+    let save =
+        |file: &str| assert_eq!(coordinator(&field, 1, &format!("dump {url} {file}")).exit, 0);
+    field.must(1, "volume create gone node3:/srv/b/gone force");
+    save("/run/with-brick.json");
+    field.must(1, "volume delete gone");
+    save("/run/without.json");
+    field.must(1, "peer detach node3");
+    for line in
+        ["peer probe node3", "volume create w replica 2 node{3,4}:/srv/b/w force", "volume start w"]
+    {
+        field.until(line, SETTLE, |field| field.gluster(4, line).exit == 0);
+    }
+    NODES.iter().for_each(|node| field.node(*node).end("TERM"));
+    let refused = coordinator(&field, 1, &format!("restore --replace /run/with-brick.json {url}"));
+    assert!(
+        refused.exit != 0 && refused.err.contains("node3 of the backup belongs"),
+        "{refused:?}"
+    );
+    field.start(3);
+    let restored = coordinator(&field, 1, &format!("restore --replace /run/without.json {url}"));
+    assert!(restored.out.contains("node node3: in another pool"), "{restored:?}");
+    field.each(&[1, 2], |node| field.start(node));
+    for pool in [[1, 2], [3, 4]] {
+        field.agree(&pool).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+        assert_eq!(field.must(pool[0], "pool list").lines().count(), 3);
+    }
+    field.must(3, "volume set w user.mark later");
+}
+
+/// The last daemon that stops has no quorum, and cannot end its session.
+#[test]
+fn sessions_that_last_longer_than_the_settings_say_keep_no_restore_back() {
+    let field = Field::pool(Plan { session_ttl_s: 100, ..Plan::of(Backend::Local, 3) }, 3);
+    assert_eq!(coordinator(&field, 3, "dump local: /run/before.json").exit, 0);
+    NODES.iter().for_each(|node| field.node(*node).end("TERM"));
+    let restore = "glusterd coordinator restore --replace /run/before.json local:";
+    let restored = field.node(3).sh(&format!("GLUSTERD_COORDINATOR__SESSION_TTL_S=2 {restore}"));
+    assert_eq!(restored.exit, 0, "{restored:?}");
+}
+
 /// The bricks' contents do not go back with it.
 #[test]
 fn a_restore_leaves_what_tells_of_the_bricks_contents() {
@@ -236,6 +281,14 @@ fn a_restore_that_would_not_count_or_would_hide_files_is_refused() {
     field.each(&[1, 2], |node| field.node(node).end("TERM"));
     let refused = coordinator(&field, 1, "restore --replace /run/before.json local:");
     assert!(refused.exit != 0 && refused.err.contains("This node uses etcd://"), "{refused:?}");
+    // The daemon may have its url from a unit, which the command has not.
+    let without_url = |url: &str| {
+        let restore = format!("glusterd coordinator restore --replace /run/before.json {url}");
+        field.node(1).sh(&format!("GLUSTERD_COORDINATOR__URL=local: {restore}"))
+    };
+    let refused = without_url("local:");
+    assert!(refused.exit != 0 && refused.err.contains("This node uses etcd://"), "{refused:?}");
+    assert_eq!(without_url(url).exit, 0);
     assert_eq!(field.node(1).sh("cd /var/lib/glusterd && rm -r vols peers coordination").exit, 0);
     let restore = format!("restore --replace /run/before.json {url}");
     let refused = coordinator(&field, 1, &restore);

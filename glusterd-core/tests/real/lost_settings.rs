@@ -90,6 +90,30 @@ fn lost_settings_do_not_split_a_pool() {
     is_one_pool(&field, &ran);
 }
 
+/// The steps of a move are given once more, as by a playbook.
+#[test]
+fn a_move_that_is_repeated_does_not_set_the_pool_back() {
+    let field = Field::new(Plan::of(Backend::Etcd, 3));
+    let url = named(&field);
+    choose(&field, &NODES, LOCAL);
+    field.each(&NODES, |node| field.start(node));
+    probe(&field, 1);
+    field.await_masters();
+    let ran = bricks(&field);
+    let copy = || {
+        field.each(&NODES, |node| field.node(node).end("TERM"));
+        let done = field.node(1).sh(&format!("glusterd coordinator copy --replace local: {url}"));
+        choose(&field, &NODES, &url);
+        field.each(&NODES, |node| field.start(node));
+        done
+    };
+    assert_eq!(copy().exit, 0);
+    is_one_pool(&field, &ran);
+    let again = copy();
+    assert!(again.exit != 0 && again.err.contains("an earlier state of the pool"), "{again:?}");
+    is_one_pool(&field, &ran);
+}
+
 const ELSEWHERE: &str = " uses another coordination service: compare 'url'";
 
 /// The only node of a pool loses it, or all three of one do.
