@@ -17,7 +17,7 @@ const NODES: [usize; 3] = [1, 2, 3];
 
 /// Everything that the package changes of others' files, and what systemd makes of it.
 const STOCK_FILES: &str = "dpkg --verify glusterfs-server glusterfs-common; dpkg-divert --list '*gluster*'; \
-    readlink /usr/sbin/glusterd; ls /usr/lib/*/glusterfs /usr/sbin/gluster* /usr/share/man/man8/gluster*; \
+    readlink /usr/sbin/glusterd; ls /usr/lib/*/glusterfs /usr/sbin/gluster* /usr/share/man/man8/gluster* /run/tmpfiles.d/gluster*; \
     systemctl cat glusterd; systemctl show -P KillMode glusterd";
 
 /// Stands for a mount that systemd ends with the unit of the daemon.
@@ -366,6 +366,44 @@ fn a_user_with_one_address_of_the_port_gets_no_other() {
     node.until("all is reserved", SETTLE, |node| status(node) == "port 24007 is reserved\n");
     must(node, "systemctl stop glusterd");
     assert_eq!(must(node, &LISTEN_AS_NOBODY.replace("\"::\"", "\"::1\"")).out, "");
+}
+
+/// Where a policy forbids restarts, no start of the daemon closes the folder again.
+#[test]
+fn an_upgrade_of_glusterfs_does_not_open_the_run_folder() {
+    build_package();
+    let mut field = Field::booted(1);
+    let stays_closed = |node: &Sandbox| {
+        must(node, "printf '#!/bin/sh\\nexit 101\\n' | install /dev/stdin /usr/sbin/policy-rc.d");
+        must(node, "dpkg-reconfigure glusterfs-server; rm /usr/sbin/policy-rc.d");
+        assert_eq!(must(node, "stat -c '%a %U' /run/gluster").out, "1775 root\n");
+    };
+    must(field.node(1), &Documents::read().commands("apt install"));
+    stays_closed(field.node(1));
+    field.reboot(1);
+    stays_closed(field.node(1));
+}
+
+/// The default folder is still there, as a copy that is left.
+#[test]
+fn commands_have_the_settings_of_the_daemons_unit() {
+    build_package();
+    let field = Field::booted(1);
+    let node = field.node(1);
+    must(node, &Documents::read().commands("apt install"));
+    field.must(1, "volume create gv0 node1:/srv/b/gv0 force");
+    must(node, "systemctl stop glusterd && cp -a /var/lib/glusterd /srv/work");
+    let option = "--xlator-option management.working-directory=/srv/work";
+    must(node, &format!("echo 'GLUSTERD_OPTIONS=\"{option}\"' > /etc/default/glusterd"));
+    must(node, "systemctl start glusterd && glusterd coordinator dump local: /srv/pool.json");
+    field.must(1, "volume set gv0 user.mark later");
+    must(
+        node,
+        "systemctl stop glusterd && glusterd coordinator restore --replace /srv/pool.json local:",
+    );
+    must(node, "systemctl start glusterd");
+    let info = field.must(1, "volume info gv0");
+    assert!(!info.contains("later"), "{info}");
 }
 
 /// Bricks that run go on calling the former port.
