@@ -302,3 +302,28 @@ async fn the_restarted_master_of_two_notices_a_backup_that_is_written_over_its_f
     pool.agrees(&["new"]).await;
     pool.stop(&[1, 2]).await;
 }
+
+/// A copy of the third master's folder runs on a ninth machine: with an address of its own, and with the original's.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_a_master_gives_way_to_it() {
+    let mut pool = Pool::start(3).await;
+    pool.back_up(&[3]).await;
+    let (original, ninth) = (pool.config(3), pool.config(9));
+    for (number, address) in [&ninth.address, &original.address].into_iter().enumerate() {
+        let dir = pool.dir.path().join(format!("copy{number}"));
+        run("cp", &["-a".into(), pool.saved(3), dir.clone()]);
+        let (name, address) = (original.name.clone(), address.clone());
+        let config = LocalConfig { dir, name, address, ..ninth.clone() };
+        let copy = StoreMembership::open(config, Duration::from_millis(50)).await.unwrap();
+        let deadline = Instant::now() + SOON;
+        while !copy.data_problem().is_some_and(|why| why.contains(&original.address)) {
+            let members = pool.membership(1).members().await.unwrap();
+            assert!(members.iter().all(|it| it.address != ninth.address), "{members:?}");
+            assert!(Instant::now() < deadline, "the copy runs on");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        assert_eq!(pool.membership(3).data_problem(), None);
+        pool.agrees(&[]).await;
+        copy.shut_down().await;
+    }
+}

@@ -287,6 +287,7 @@ async fn serve_consensus(raft: &Raft, request: PeerRequest) -> Result<PeerRespon
         | PeerRequest::Admit { .. }
         | PeerRequest::Dismiss { .. }
         | PeerRequest::Report
+        | PeerRequest::Incarnation
         | PeerRequest::Checksums { .. }
         | PeerRequest::EntriesAfter { .. } => Err("not a message of consensus".into()),
     }

@@ -129,6 +129,8 @@ pub enum PeerRequest {
     Checksums {
         upto: u64,
     },
+    /// Which number has this member drawn at its start?
+    Incarnation,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -156,6 +158,7 @@ pub enum PeerResponse {
     /// The snapshot, if the log does not reach back so far.
     FullSnapshot(Bytes),
     Checksums(LogChecksums),
+    Incarnation(u64),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

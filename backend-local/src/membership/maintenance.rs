@@ -48,8 +48,11 @@ pub fn start(store: &LocalStore) {
         let (over, ended) = (over.clone(), ended.clone().drop_guard());
         async move {
             let _ended = ended;
+            let store = maintenance.store.clone();
             tokio::select! {
                 () = maintenance.run() => {}
+                // Without maintenance no member is started again.
+                original = store.found_original() => store.give_way_to(&original).await,
                 () = over.cancelled() => {}
             }
         }
@@ -265,6 +268,11 @@ impl Maintenance {
         let known = status.member(id);
         if known.is_some_and(|known| known.info == info && known.votes >= votes) {
             return Ok(());
+        }
+        if known.is_some_and(|known| known.info.address != info.address)
+            && self.store.original().await.is_some()
+        {
+            return Err(ErrorKind::Unavailable.into());
         }
         if let Some(known) = known.filter(|known| known.info.name != info.name)
             && let Ok(key) = own_key("node", &known.info.name)

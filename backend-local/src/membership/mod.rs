@@ -13,6 +13,7 @@ mod members;
 mod next_store;
 mod offline;
 mod open;
+mod original;
 pub mod pool_file;
 mod repeat;
 mod start;

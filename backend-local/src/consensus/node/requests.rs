@@ -298,6 +298,7 @@ impl RaftNode {
             PeerRequest::Report => self.own_report(),
             PeerRequest::EntriesAfter { after } => self.entries_after(after).await,
             PeerRequest::Checksums { upto } => self.own_checksums(upto).await,
+            PeerRequest::Incarnation => PeerResponse::Incarnation(self.incarnation),
             raft => self.serve_raft(raft).await,
         }
     }
