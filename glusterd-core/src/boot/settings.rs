@@ -5,6 +5,7 @@
 //!
 //! Facts: glusterd.c:1440-1560 and :1946-1990, glusterfsd.c (v10.3); `glusterd.vol` as shipped.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 use super::args::Args;
@@ -85,6 +86,12 @@ impl Settings {
     /// IPv4 where nothing is said.
     pub fn family(&self) -> Family {
         self.address_family.unwrap_or_default()
+    }
+
+    /// The bind address, unless it stands for all of the machine's, as `0.0.0.0` does: others know the node by it.
+    pub fn only_address(&self) -> Option<String> {
+        let is_any = |text: &String| text.parse().is_ok_and(|it: IpAddr| it.is_unspecified());
+        self.bind_address.clone().filter(|text| !is_any(text))
     }
 
     /// Where the built-in store keeps its files.

@@ -55,7 +55,7 @@ pub fn store_address(settings: &Settings) -> Option<String> {
             Some(listen.clone())
         }
         Some(_) => None,
-        None => settings.bind_address.as_deref().map(|bound| at(settings, bound)),
+        None => settings.only_address().map(|bound| at(settings, &bound)),
     })
 }
 
@@ -95,6 +95,7 @@ mod tests {
         check(&|_| {}, "0.0.0.0:24007", None);
         let bound = |s: &mut Settings| s.bind_address = Some("127.1.1.1".into());
         check(&bound, "127.1.1.1:24007", Some("127.1.1.1:24007"));
+        check(&|s| s.bind_address = Some("0.0.0.0".into()), "0.0.0.0:24007", None);
         check(
             &|s| s.bind_address = Some("fd00::1".into()),
             "[fd00::1]:24007",

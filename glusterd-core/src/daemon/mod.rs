@@ -154,7 +154,7 @@ pub async fn run(settings: Settings, lifecycle: Lifecycle, open: Open) -> anyhow
         without_parameters(&settings.coordinator.url)
     );
     let process_client = Arc::new(SocketClient::default());
-    let here = CallingEnd::new(tls.clone(), settings.bind_address.clone());
+    let here = CallingEnd::new(tls.clone(), settings.only_address());
     let member_client = Arc::new(PeerPort { host: host.clone(), here });
     let dependencies =
         Dependencies { host, process_client, member_client, coordinator, identity, own_store, tls };

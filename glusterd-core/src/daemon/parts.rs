@@ -168,10 +168,9 @@ impl DaemonParts {
             mount_looks: Arc::default(),
             roots: settings.bricks.clone(),
             trends: Arc::default(),
-            bind_address: settings.bind_address.clone(),
+            bind_address: settings.only_address(),
             own_store: dependencies.own_store.clone(),
-            calling_end: CallingEnd::new(tls.clone(), settings.bind_address.clone())
-                .known_as_in(files),
+            calling_end: CallingEnd::new(tls.clone(), settings.only_address()).known_as_in(files),
             member_client: member_client.clone(),
         });
         let announced = Arc::new(Announced::default());

@@ -73,7 +73,7 @@ fn listening_files(settings: &Settings) -> CertificateFiles {
 /// # Errors
 /// As [`tls`].
 pub fn calling_end(settings: &Settings) -> anyhow::Result<CallingEnd> {
-    Ok(CallingEnd::new(tls(settings)?, settings.bind_address.clone()))
+    Ok(CallingEnd::new(tls(settings)?, settings.only_address()))
 }
 
 /// Says in the log what anybody may write or read that should be the daemons' own.

@@ -72,11 +72,11 @@ pub async fn load_or_create(host: &dyn Host) -> Result<Identity, IdentityError> 
     let in_use = recovery::is_in_use(host).await;
 
     if let Some(node) = info.as_deref().and_then(|text| node_in(text, "UUID")) {
-        // A copied machine was given another uuid by hand.
-        let is_new = !in_use && noted_node.is_some_and(|noted| noted != node);
-        let pool = pool.filter(|_| !is_new).unwrap_or_else(fresh_pool);
-        let generation = generation.filter(|_| !is_new);
-        let identity = Identity { node, pool, op_version, generation, is_new };
+        // A copied machine was given another uuid by hand. It is in the original's pool only if the service says so.
+        let is_copy = noted_node.is_some_and(|noted| noted != node);
+        let pool = pool.filter(|_| !is_copy).unwrap_or_else(fresh_pool);
+        let generation = generation.filter(|_| !is_copy);
+        let identity = Identity { node, pool, op_version, generation, is_new: is_copy && !in_use };
         IdentityFiles::new(identity).write(host, place(&identity)).await?;
         return Ok(identity);
     }

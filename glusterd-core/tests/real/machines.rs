@@ -283,15 +283,26 @@ fn a_copy_of_a_member_takes_no_part() {
     field.until("it is over", SETTLE, |field| !told(field).contains("node-"));
 }
 
-/// A member is copied for a trial. Its files get the trial's names by the usual recipe, and it still reaches the pool's service.
-fn check_copy_with_edited_files(backend: Backend) {
-    let field = Field::pool(Plan::of(backend, 4), 3);
-    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
-    field.must(1, "volume start v");
+/// A member is copied for a trial. Its files get the trial's names by the usual recipe and `more`, and it still reaches the pool's
+/// service. Its log has `why` in it. `bound`: a line for `glusterd.vol` on all machines.
+fn check_copy_with_edited_files(backend: Backend, bound: &str, more: &str, why: &str) {
+    let field = Field::new(Plan::of(backend, 4));
+    let bind = format!("sed -i 's/^end-volume/{bound}\\n&/' /etc/glusterfs/glusterd.vol");
+    field.all().for_each(|node| must(field.node(node), &bind));
+    field.each(&[1, 2, 3], |node| field.start(node));
+    for line in [
+        "peer probe node2",
+        "peer probe node3",
+        "volume create v replica 3 node{1,2,3}:/srv/b/v force",
+        "volume start v",
+    ] {
+        field.until(line, SETTLE, |field| field.gluster(1, line).exit == 0);
+    }
+    field.await_masters();
     field.mount("v");
     field.agree(&[1, 2, 3]).unwrap();
     let writer = Writer::begin(&field.client);
-    field.each(&[3, 4], |node| field.node(node).end("TERM"));
+    field.node(3).end("TERM");
     copy(&field, 3, 4);
     field.start(3);
     field.until("the member is back", SETTLE, |field| {
@@ -300,28 +311,43 @@ fn check_copy_with_edited_files(backend: Backend) {
     let shown = || ["volume info", "pool list"].map(|line| field.must(1, line)).concat();
     let edit = r"cd /var/lib/glusterd; find vols peers -type f -exec sed -i s/node/trial/g {} +; \
                  for file in $(find vols -name '*node*'); do mv $file ${file//node/trial}; done";
-    must(field.node(4), edit);
+    must(field.node(4), &format!("{edit}; {more}"));
     field.start(4);
-    field.until("it names the other", SETTLE, |field| {
-        field.node(4).read("/var/log/glusterfs/glusterd.log").contains("takes no part")
+    field.until("the copy takes no part", SETTLE, |field| {
+        assert!(!shown().contains("trial"), "{}", shown());
+        field.node(4).read("/var/log/glusterfs/glusterd.log").contains(why)
     });
-    assert!(!shown().contains("trial"), "{}", shown());
     // Nor does it while the member is off for a moment.
     field.node(3).end("TERM");
     field.until("a change", SETTLE, |field| field.gluster(1, "volume set v user.a b").exit == 0);
     std::thread::sleep(Duration::from_secs(3));
+    assert_ne!(field.gluster(4, "volume stop v").exit, 0);
     assert!(!shown().contains("trial"), "{}", shown());
     writer.end(&field.client);
 }
 
+const AT_ANY_ADDRESS: &str = "option transport.socket.bind-address 0.0.0.0";
+
 #[test]
 fn files_that_are_edited_on_a_copy_do_not_count_on_etcd() {
-    check_copy_with_edited_files(Backend::Etcd);
+    check_copy_with_edited_files(Backend::Etcd, "", "", "takes no part");
 }
 
 #[test]
 fn files_that_are_edited_on_a_copy_do_not_count_in_the_built_in_store() {
-    check_copy_with_edited_files(Backend::Local);
+    check_copy_with_edited_files(Backend::Local, "", "", "takes no part");
+}
+
+#[test]
+fn files_that_are_edited_on_a_copy_do_not_count_under_a_new_uuid() {
+    let renew = "sed -i s/^UUID=.*/UUID=$(cat /proc/sys/kernel/random/uuid)/ glusterd.info";
+    check_copy_with_edited_files(Backend::Etcd, "", renew, "has yet to take it in");
+}
+
+#[test]
+fn a_copy_is_found_where_daemons_are_bound_to_any_address() {
+    check_copy_with_edited_files(Backend::Etcd, AT_ANY_ADDRESS, "", "takes no part");
+    check_copy_with_edited_files(Backend::Local, AT_ANY_ADDRESS, "", "takes no part");
 }
 
 /// A usual recipe after a lost system disk. The copy has the neighbour's key and vote in it.
