@@ -1,5 +1,6 @@
 //! What this node's files say and the coordination service may not know, of a pool that has begun there.
 
+use super::lineage::NewBeginning;
 use super::takeover::Takeover;
 use crate::membership::is_free;
 use crate::mirror::{Changed, Changes, options_state, volume_state};
@@ -16,9 +17,12 @@ impl Takeover {
     ) -> Result<Changes> {
         let view = &versioned.view;
         let mut changes = if versioned.pool == self.identity.pool {
-            let is_anew =
-                has_rejoined || self.lineage.has_begun_anew(&self.store, versioned.pool).await?;
-            self.changes_since(view, is_anew)
+            let beginning = self.lineage.new_beginning(&self.store, versioned.pool).await?;
+            let mut changes = self.changes_since(view, has_rejoined || beginning.is_some());
+            if beginning == Some(NewBeginning::Files) {
+                self.add_unchanged(view, &mut changes);
+            }
+            changes
         } else if has_rejoined || self.was_claimed().await? {
             // Files of one pool that come together, whoever wrote them.
             let volumes = self.loaded.all_by_others();
@@ -59,6 +63,19 @@ impl Takeover {
             changes.options = self.later_options(view);
         }
         changes
+    }
+
+    /// Has the pool's options and all volumes that both sides know compared with the files that the pool has begun with.
+    fn add_unchanged(&self, view: &View, changes: &mut Changes) {
+        let mut others = self.loaded.all_by_others();
+        others.retain(|it| {
+            let there = view.volumes.get(&it.what);
+            there.zip(it.now).is_some_and(|(there, now)| there.id.0 == now.id)
+                && !changes.volumes.iter().any(|known| known.what == it.what)
+        });
+        changes.volumes.extend(others);
+        let now = Some(options_state(&self.loaded.view.global));
+        changes.options.get_or_insert(Changed { what: (), was: None, now });
     }
 
     fn differs(&self, view: &View, changed: &Changed<VolumeName>) -> bool {

@@ -32,6 +32,15 @@ pub(super) struct Lineage {
     pub url: String,
 }
 
+/// What a pool has begun anew with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum NewBeginning {
+    /// A copy, a backup, or a decision between two states.
+    Records,
+    /// One node's files, which may have been behind. Versions are counted on from those, so a higher one need not be the later one.
+    Files,
+}
+
 impl Lineage {
     /// Why the service's configuration does not count, for people.
     pub async fn outdated(&self, store: &Store, pool: Pool) -> Result<Option<String>> {
@@ -91,10 +100,14 @@ impl Lineage {
         Ok(there.outdated(self.noted).is_none())
     }
 
-    /// Whether the pool has begun anew since this node was there last: from a copy, a backup or one node's files.
-    pub async fn has_begun_anew(&self, store: &Store, pool: Pool) -> Result<bool> {
-        let Some(noted) = self.noted.filter(|_| pool == self.pool) else { return Ok(false) };
-        Ok(generation(&**store.coordinator(), pool).await?.is.number > noted.number)
+    /// How the pool has begun anew since this node was there last, if it has.
+    pub async fn new_beginning(&self, store: &Store, pool: Pool) -> Result<Option<NewBeginning>> {
+        let Some(noted) = self.noted.filter(|_| pool == self.pool) else { return Ok(None) };
+        let there = generation(&**store.coordinator(), pool).await?;
+        Ok(match there.from_files.is_some_and(|number| number > noted.number) {
+            true => Some(NewBeginning::Files),
+            false => (there.is.number > noted.number).then_some(NewBeginning::Records),
+        })
     }
 
     /// Makes what the service has, or what this node's files say, the latest configuration.

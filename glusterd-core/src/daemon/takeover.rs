@@ -378,7 +378,7 @@ fn takeover(versioned: &VersionedView, identity: &Identity, loaded: &Loaded) -> 
     if let Some(here) = identity.op_version.filter(|_| versioned.view.peers.len() <= 1) {
         global.op_version = here.min(OP_VERSION_MAX);
     }
-    edits.push(Edit::PutGeneration(Generation::after(identity.generation)));
+    edits.push(Edit::PutGeneration(Generation::of_files(identity.generation)));
     let state = options_state(&global);
     edits.push(Edit::TakeGlobal(global, state));
     edits

@@ -33,6 +33,9 @@ pub struct Generation {
     /// The latest quorums of the built-in store that were forced on the way to it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forced: Vec<ForcedQuorum>,
+    /// The number of the latest generation on the way to it that has begun with one node's files, since the service had nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from_files: Option<u32>,
     /// The records are being replaced in several changes, or that was cut off. The next generation is written last, and ends it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unfinished: bool,
@@ -116,8 +119,15 @@ impl Generation {
             moved_to: None,
             restores: Vec::new(),
             forced: Vec::new(),
+            from_files: None,
             is_unfinished: false,
         }
+    }
+
+    /// That of a pool which begins with the files of a node that has followed `noted` last.
+    pub fn of_files(noted: Option<GenerationId>) -> Generation {
+        let next = Generation::after(noted);
+        Generation { from_files: noted.map(|_| next.is.number), ..next }
     }
 
     /// What stands in its place while the records are being replaced.
@@ -127,7 +137,8 @@ impl Generation {
 
     /// Nodes that were away during the restores and forced quorums of `earlier` have to ask here too.
     pub fn continuing(self, earlier: &Generation) -> Generation {
-        Generation { restores: earlier.restores.clone(), forced: earlier.forced.clone(), ..self }
+        let Generation { restores, forced, from_files, .. } = earlier.clone();
+        Generation { restores, forced, from_files, ..self }
     }
 
     /// How many quorums were forced on the way to it.

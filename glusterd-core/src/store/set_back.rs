@@ -30,6 +30,22 @@ const HELD: &str = "The coordination service was set back to an earlier state of
 const LACKS_UNVERSIONED: &str = "The pool was restored, or forced to go on, without changes that this node knows: its options, \
                                  limits of quota, replication sessions or snapshots differ. Volumes go on as this node knows them, and nothing can be \
                                  changed here. Restart glusterd here: then 'glusterd coordinator keep' shows the differences, and decides.";
+const LOST_RECORDS: &str = "Records of the pool have been deleted in the coordination service, and not by a glusterd. Volumes go on as \
+                            this node knows them, and nothing can be changed here. Restart glusterd on one node, answer what 'glusterd \
+                            coordinator keep' asks there, then restart it on the others.";
+
+/// Whether members or the pool's options have gone without a change of the pool, which would have raised its revision. A node that is
+/// alone and has no volumes gives up its pool when it is probed. Volumes that have gone are kept one by one (`ops/kept.rs`).
+fn has_lost_records(seen: &VersionedView, next: &VersionedView) -> bool {
+    let (pool, view) = (seen.pool, &seen.view);
+    let is_in_use = view.others().next().is_some() || !view.volumes.is_empty();
+    let is_lost = |key: Key| seen.versions.contains_key(&key) && !next.versions.contains_key(&key);
+    let (before, now) = (&seen.last_change, &next.last_change);
+    is_in_use
+        && now.revision <= before.revision
+        && now.generation.number <= before.generation.number
+        && view.peers.keys().map(|node| pool.peer(*node)).chain([pool.global()]).any(is_lost)
+}
 
 /// Finds out after each gap in a watch whether the built-in store still has the last change that the node has followed. The watch
 /// does not tell: it waits until the store has its revision again, and goes on from there.
@@ -174,6 +190,9 @@ impl Store {
         let of_its_node = seen_last.by.map_or(0, |by| records.last_change_of(by.node));
         if last.is_before(seen_last) || last.is_apart_from(seen_last, of_its_node) {
             self.hold_as_set_back();
+        }
+        if self.own_store_id().is_none() && has_lost_records(&seen, next) {
+            self.hold_until_restart(LOST_RECORDS);
         }
         if records.generation().lacks_unversioned(&next.view, seen_last, &seen.view) {
             self.hold_until_restart(LACKS_UNVERSIONED);

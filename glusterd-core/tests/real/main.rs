@@ -30,6 +30,7 @@ mod forming;
 mod hook_scripts;
 mod kill;
 mod local_users;
+mod lost_records;
 mod lost_settings;
 mod machines;
 mod many_mounts;
