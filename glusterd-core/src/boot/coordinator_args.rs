@@ -93,7 +93,11 @@ pub enum CoordinatorCommand {
         yes: bool,
     },
     /// Built-in store: draws a new authority for the members' certificates, while all run on
-    RenewAuthority,
+    RenewAuthority {
+        /// Also while members are away; they stay members, and get certificates when they return
+        #[arg(long)]
+        force: bool,
+    },
     /// Built-in store, last resort: this node goes on alone when most masters are lost for good
     ForceNewQuorum {
         /// Do it; without, it is only said what would come of it
@@ -193,7 +197,7 @@ mod tests {
         let side = Some(Side::Files);
         check("keep files --yes", CoordinatorCommand::Keep { side, yes: true, force: false });
         check("begin", CoordinatorCommand::Begin { yes: false });
-        check("renew-authority", CoordinatorCommand::RenewAuthority);
+        check("renew-authority", CoordinatorCommand::RenewAuthority { force: false });
         check("force-new-quorum", CoordinatorCommand::ForceNewQuorum { yes: false });
         check("force-new-quorum --yes", CoordinatorCommand::ForceNewQuorum { yes: true });
         check(

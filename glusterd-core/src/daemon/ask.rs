@@ -3,7 +3,7 @@
 use crate::boot::Settings;
 use crate::membership::ServiceStatus;
 use crate::rpc::header::Outcome;
-use crate::rpc::join::{BeginReq, DumpPoolReq, JoinProc, JoinRsp, TextRsp};
+use crate::rpc::join::{BeginReq, DumpPoolReq, JoinProc, JoinRsp, RenewAuthorityReq, TextRsp};
 use crate::rpc::operate::OperatorProc;
 use crate::rpc::{CallError, Client, Endpoint, ProgramId, Xdr};
 use anyhow::{Context, bail, ensure};
@@ -110,8 +110,9 @@ fn read(answer: &[u8]) -> anyhow::Result<String> {
 ///
 /// # Errors
 /// What to tell the user. It says so if the outcome is unknown; keys of former members may have been removed in any case.
-pub async fn renew_authority(settings: &Settings) -> anyhow::Result<String> {
-    ask(settings, JoinProc::RENEW_AUTHORITY, b"").await?;
+pub async fn renew_authority(settings: &Settings, force: bool) -> anyhow::Result<String> {
+    ask(settings, JoinProc::RENEW_AUTHORITY, &RenewAuthorityReq { force: force.into() }.to_bytes())
+        .await?;
     Ok("The pool has a new authority. Members get their certificates from it within a minute; \
         those that are away, when they return.\n"
         .to_owned())

@@ -233,6 +233,20 @@ pub fn volumes(records: &Records) -> Vec<(Volume, u64)> {
     volumes.filter_map(|(_, value)| decode_volume(value).ok()).collect()
 }
 
+/// What to mind when the daemons are started again; empty without such volumes.
+pub fn told_server_quorum(records: &Records) -> String {
+    let needs_quorum = |(it, _): &(Volume, u64)| it.is_started() && it.wants_server_quorum();
+    let names =
+        volumes(records).into_iter().filter(needs_quorum).map(|(it, _)| it.name.to_string());
+    let names = Vec::from_iter(names).join(", ");
+    match names.is_empty() || records.nodes().len() <= 1 {
+        true => String::new(),
+        false => format!(
+            "Server quorum is on for {names}: a node ends those bricks if too few others have started within 30 seconds after it\n"
+        ),
+    }
+}
+
 /// Of volumes or snapshots.
 pub fn has_bricks_on(records: &Records, node: NodeId) -> bool {
     let has_one = |volume: &Volume| volume.local_bricks(node).next().is_some();

@@ -6,6 +6,7 @@
 use super::answer::CommandAnswer;
 use super::ask::{begin, renew_authority};
 use super::backends::OpenUrl;
+use super::backup::told_server_quorum;
 use super::check::check;
 use super::decision::{Consent, keep};
 use super::force::{force_new_quorum, nobody_else_runs};
@@ -68,7 +69,9 @@ pub async fn relocate(
             keep(&desk.settings, side, Consent::of(yes, force)).await
         }
         CoordinatorCommand::Begin { yes } => begin(&desk.settings, yes).await,
-        CoordinatorCommand::RenewAuthority => renew_authority(&desk.settings).await,
+        CoordinatorCommand::RenewAuthority { force } => {
+            renew_authority(&desk.settings, force).await
+        }
         CoordinatorCommand::ForceNewQuorum { yes } => {
             force_new_quorum(&desk.settings, yes, open).await
         }
@@ -145,10 +148,11 @@ impl Relocation {
             }
         }
         let text = format!(
-            "pool {}: {} records, {changed} of them written to {}, compared: equal\n",
+            "pool {}: {} records, {changed} of them written to {}, compared: equal\n{}",
             pool.0,
             records.values.len(),
-            to.url
+            to.url,
+            told_server_quorum(&records)
         );
         from.close().await;
         to.close().await;

@@ -5,7 +5,7 @@ use super::answer::CommandAnswer;
 use super::backup::{
     count_as_newer, count_pool_options_as_newer, drop_restored_snapshots, keep_forced_quorums,
     keep_names, keep_others, keep_snapshots, keep_unused_bricks, stop_removals, stop_replication,
-    told_removal, volume_names,
+    told_removal, told_server_quorum, volume_names,
 };
 use super::dump_file::load;
 use super::force::{nobody_has_gone_on, note_restore};
@@ -110,7 +110,8 @@ impl Relocation {
             false if url == LOCAL && nodes.len() > 1 => NEW_STORE,
             false => "",
         };
-        let (pool, kept_text) = (records.pool.0, kept.told());
+        let (pool, kept_text) =
+            (records.pool.0, kept.told() + told_server_quorum(&records).as_str());
         let volumes = &kept.volumes;
         Ok(CommandAnswer {
             text: format!(

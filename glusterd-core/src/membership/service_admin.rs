@@ -214,8 +214,17 @@ impl ServiceAdmin {
     ///
     /// # Errors
     /// Why the former one stays, or that this is not known.
-    pub async fn renew_authority(&self) -> Result<(), String> {
+    pub async fn renew_authority(&self, force: bool) -> Result<(), String> {
         let own = self.own.as_ref().ok_or(NOT_BUILT_IN)?;
+        let view = self.store.view();
+        let away = view.others().filter(|peer| !view.alive.contains(&peer.id));
+        let away = Vec::from_iter(away.map(|peer| called(&view, &peer.id.to_string()))).join(", ");
+        if !force && !away.is_empty() {
+            return Err(format!(
+                "nothing has been changed. These are away and still members, so they would get the new authority too: {away}. If one \
+                 was stolen or given away, replace its bricks, detach it, and give this command again. Otherwise add --force"
+            ));
+        }
         let removed = remove_former_members(&self.store, &**own, PROBE_TIMEOUT).await;
         removed.map_err(|error| error.to_string())?;
         own.renew_authority().await.map_err(|error| error.to_string())

@@ -227,6 +227,10 @@ impl Volume {
         ["auth.allow", "auth.reject"].into_iter().any(is_set) || self.options.is_on("server.ssl")
     }
 
+    pub fn wants_server_quorum(&self) -> bool {
+        self.options.value("cluster.server-quorum-type") == Some("server")
+    }
+
     /// Whether its bricks or its clients use TLS.
     pub fn is_encrypted(&self) -> bool {
         self.options.is_on("server.ssl") || self.options.is_on("client.ssl")

@@ -76,6 +76,9 @@ xdr_struct! {
     /// `yes`: 1 to do it; otherwise the answer says what would be done.
     pub struct BeginReq { yes: u32 }
 
+    /// `force`: 1 to do it while members are away.
+    pub struct RenewAuthorityReq { force: u32 }
+
     /// `request`: what the node hands over to be invited, its public key.
     pub struct RequestRsp { op_ret: i32, op_errstr: String, request: String }
 
@@ -113,6 +116,7 @@ mod tests {
         check(&JoinRsp { op_ret: -1, op_errstr: text() });
         check(&AskReq { node: text(), addressee: text(), left_ms: 1, request: "{}".into() });
         check(&DumpPoolReq { pool: text() });
+        check(&RenewAuthorityReq { force: 1 });
         check(&TextRsp { op_ret: 0, op_errstr: text(), text: "{}".into() });
         check(&RequestRsp { op_ret: 0, op_errstr: text(), request: "00ff".into() });
     }

@@ -8,7 +8,8 @@ use super::registry::Connection;
 use crate::membership::{JoinResponder, ServiceAdmin};
 use crate::ops::LocalNode;
 use crate::rpc::join::{
-    AskReq, BeginReq, DumpPoolReq, FAILED, JoinProc, JoinReq, JoinRsp, LookReq, TextRsp,
+    AskReq, BeginReq, DumpPoolReq, FAILED, JoinProc, JoinReq, JoinRsp, LookReq, RenewAuthorityReq,
+    TextRsp,
 };
 use crate::rpc::{ProgramId, Xdr};
 use async_trait::async_trait;
@@ -63,7 +64,10 @@ impl Program for Join {
             JoinProc::LOOK => desk.look(&node()?).await.to_bytes(),
             JoinProc::JOIN => done(desk.join(&invitation()?, from).await),
             JoinProc::REQUEST => desk.request().to_bytes(),
-            JoinProc::RENEW_AUTHORITY => done(self.admin.renew_authority().await),
+            JoinProc::RENEW_AUTHORITY => {
+                let force = RenewAuthorityReq::from_bytes(&arguments)?.force == 1;
+                done(self.admin.renew_authority(force).await)
+            }
             JoinProc::STATUS => self.admin.status().await.to_bytes(),
             JoinProc::DUMP => {
                 self.admin.dump(&DumpPoolReq::from_bytes(&arguments)?).await.to_bytes()

@@ -217,10 +217,7 @@ impl View {
 
     /// Volumes that want server quorum.
     pub fn under_server_quorum(&self) -> impl Iterator<Item = &Arc<Volume>> {
-        let wants = |volume: &&Arc<Volume>| {
-            volume.options.value("cluster.server-quorum-type") == Some("server")
-        };
-        self.volumes.values().filter(wants)
+        self.volumes.values().filter(|volume| volume.wants_server_quorum())
     }
 
     /// The first of these real paths that contains, equals or lies inside a brick of its node, but

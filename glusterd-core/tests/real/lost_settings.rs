@@ -99,6 +99,7 @@ fn a_move_that_is_repeated_does_not_set_the_pool_back() {
     field.each(&NODES, |node| field.start(node));
     probe(&field, 1);
     field.await_masters();
+    field.must(1, "volume set a cluster.server-quorum-type server");
     let ran = bricks(&field);
     let copy = || {
         field.each(&NODES, |node| field.node(node).end("TERM"));
@@ -107,7 +108,8 @@ fn a_move_that_is_repeated_does_not_set_the_pool_back() {
         field.each(&NODES, |node| field.start(node));
         done
     };
-    assert_eq!(copy().exit, 0);
+    let moved = copy();
+    assert!(moved.exit == 0 && moved.out.contains("Server quorum is on for a:"), "{moved:?}");
     is_one_pool(&field, &ran);
     let again = copy();
     assert!(again.exit != 0 && again.err.contains("an earlier state of the pool"), "{again:?}");

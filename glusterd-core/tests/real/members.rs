@@ -156,6 +156,44 @@ fn a_broken_off_detach_ends_with_the_authority() {
     field.until("it is out of the store", SETTLE, |field| counts(field) == Some(false));
 }
 
+/// The stolen node has a brick, so its detach is refused; the next step is given all the same.
+#[test]
+fn no_authority_is_renewed_unasked_for_a_member_that_is_away() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.cut_power(3);
+    field.until("it is away", SETTLE, |field| field.connected(1) == 1);
+    assert_ne!(field.gluster(1, "peer detach node3 force").exit, 0);
+    let refused = field.node(1).sh("glusterd coordinator renew-authority");
+    assert!(refused.exit != 0 && refused.err.contains("authority too: node3"), "{refused:?}");
+    assert_eq!(field.node(1).sh("glusterd coordinator renew-authority --force").exit, 0);
+}
+
+/// The member may still have GlusterFS 10, and the op-version cannot be lowered.
+#[test]
+fn the_op_version_rises_to_a_new_release_only_while_all_are_there() {
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    // Under GlusterFS 10 an empty folder stands for 11.
+    let eleven = "cd /usr/lib/*-linux-gnu/glusterfs; mkdir -p /run/lib/{new,work}; \
+                  mount -t overlay -o lowerdir=$PWD,upperdir=/run/lib/new,workdir=/run/lib/work overlay $PWD && \
+                  mkdir -p $PWD/11.1/rpc-transport && touch $PWD/11.1/rpc-transport/socket.so && \
+                  printf 'UUID=%s\\noperating-version=100000\\n' $(cat /proc/sys/kernel/random/uuid) > /var/lib/glusterd/glusterd.info";
+    field.all().for_each(|node| assert_eq!(field.node(node).sh(eleven).exit, 0));
+    field.all().for_each(|node| field.start(node));
+    field.form_pool(3);
+    field.await_masters();
+    field.node(3).end("TERM");
+    field.until("it is away", SETTLE, |field| field.connected(1) == 1);
+    let rise = "volume set all cluster.op-version 110000";
+    field.until("a change", SETTLE, |it| {
+        it.gluster(1, "volume set all cluster.server-quorum-ratio 52%").exit == 0
+    });
+    let refused = field.gluster(1, rise);
+    assert!(refused.exit != 0 && refused.err.contains("node3 is not connected"), "{refused:?}");
+    field.start(3);
+    field.until(rise, SETTLE, |field| field.gluster(1, rise).exit == 0);
+}
+
 /// Of stock's files a node knows its peers by name and address: whoever says a peer's uuid from
 /// elsewhere does not take it.
 #[test]
