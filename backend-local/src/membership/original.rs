@@ -1,6 +1,7 @@
 //! A copy of a master's machine has that master's id and key. Its member must not run beside the original: it would give the
 //! pool its own address, confirm entries under the same id, or be elected with changes that were made on other copies.
 
+use crate::consensus::node::copy_advice;
 use crate::consensus::peer_protocol::{PeerRequest, PeerResponse};
 use crate::membership::store::{LocalStore, StoreRoute};
 use crate::transport::StoreConnection;
@@ -14,12 +15,12 @@ use tokio::time::{sleep, timeout};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Between two looks while the member has no quorum or hears of no leader, as that of a copy.
 const LOOK_PAUSE: Duration = Duration::from_secs(2);
-/// After so long the process may have started another member.
+/// Longest wait for the health of one member: the process may have started another one meanwhile.
 const MEMBER_PAUSE: Duration = Duration::from_secs(30);
 
 impl LocalStore {
     /// The recorded address of this process's member, if another process answers there with its id. The only voter of a store
-    /// harms nobody: its copy is a store of its own.
+    /// asks before it leads (`consensus/node/single_voter.rs`).
     pub(super) async fn original(&self) -> Option<String> {
         // A store that has other voters is opened with this route.
         let StoreRoute::Masters(client) = &self.route else { return None };
@@ -64,10 +65,7 @@ impl LocalStore {
 
     /// Ends this process's member; the node goes on as a client of the masters.
     pub(super) async fn give_way_to(&self, original: &str) {
-        let why = format!(
-            "another machine answers at {original} as the same member of the store, so one is a copy of the other. Stop glusterd \
-             on the copy and remove what /var/lib/glusterd holds there. Then restart glusterd on the other one"
-        );
+        let why = copy_advice(original);
         tracing::error!("this node does not keep the data of the store: {why}");
         *self.data_problem.lock() = Some(why);
         if let StoreRoute::Masters(client) = &self.route

@@ -139,12 +139,13 @@ fn load_as_unit() -> Result<Settings, String> {
     let text = has_systemd.then(|| legible(Path::new(ENVIRONMENT_FILE))).flatten();
     let variables = unit_settings::variables(&text.unwrap_or_default());
     let words = unit_settings::command_line(&variables);
-    match words.map(|words| args::parse(&words, release_here())) {
-        Some(Ok(Invocation::Run(args))) => load_with(&args, Path::new(TOML), variables),
-        _ => {
-            Err(format!("{ENVIRONMENT_FILE}: the daemon does not start with its GLUSTERD_OPTIONS"))
-        }
-    }
+    let why = match words.map(|words| args::parse(&words, release_here())) {
+        Some(Ok(Invocation::Run(args))) => return load_with(&args, Path::new(TOML), variables),
+        Some(Ok(_)) => "they start no daemon".to_owned(),
+        Some(Err(UsageError { text, .. })) => text,
+        None => "a quote is not closed".to_owned(),
+    };
+    Err(format!("GLUSTERD_OPTIONS in {ENVIRONMENT_FILE}: {why}"))
 }
 
 /// `environment`: variables beside those of this process.

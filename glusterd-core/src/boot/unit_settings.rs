@@ -15,16 +15,22 @@ const OPTIONS: &str = "GLUSTERD_OPTIONS";
 pub fn variables(text: &str) -> Vec<(String, String)> {
     let lines = text.lines().filter(|line| !line.trim_start().starts_with(['#', ';']));
     let joined = Vec::from_iter(lines).join("\n").replace("\\\n", "");
-    let variable = |line: &str| {
-        let (name, value) = line.split_once('=')?;
-        let value = value.trim();
-        let value = match value.starts_with(['"', '\'']) {
-            true => shlex::split(value)?.join(" "),
-            false => value.to_owned(),
-        };
-        Some((name.trim().to_owned(), value))
-    };
-    joined.lines().filter_map(variable).collect()
+    let (mut lines, mut found) = (joined.lines(), Vec::new());
+    while let Some(line) = lines.next() {
+        let Some((name, value)) = line.split_once('=') else { continue };
+        let mut value = value.trim().to_owned();
+        // A quote may be closed in a later line.
+        while value.starts_with(['"', '\'']) {
+            if let Some(words) = shlex::split(&value) {
+                value = words.join(" ");
+                break;
+            }
+            let Some(next) = lines.next() else { break };
+            value = format!("{value}\n{next}");
+        }
+        found.push((name.trim().to_owned(), value));
+    }
+    found
 }
 
 /// The daemon's command line, with the program as its first word. `None`: a quote in the options is not closed.
@@ -49,5 +55,7 @@ mod tests {
         check("GLUSTERD_OPTIONS=-L INFO\n", &["-L", "INFO"]);
         check("GLUSTERD_OPTIONS=-a\n GLUSTERD_OPTIONS = \"-f '/a b'\" \n", &["-f", "/a b"]);
         check("GLUSTERD_OPTIONS='-L \\\n INFO'\n", &["-L", "INFO"]);
+        check("GLUSTERD_OPTIONS=\"-L INFO\n  --a=b\"\nLOG_LEVEL=INFO\n", &["-L", "INFO", "--a=b"]);
+        assert_eq!(command_line(&variables("GLUSTERD_OPTIONS=\"-L INFO\n")), None);
     }
 }

@@ -8,7 +8,7 @@ use super::common::{PRE_VALIDATION, all_done, done_here, holders, shown_host, un
 use super::flush::flush_on;
 use super::graphs::facts;
 use super::set::question;
-use crate::health::DisconnectedMount;
+use crate::health::NodeMount;
 use crate::model::{Brick, DefragStatus, NodeId, Refusal, Task, TaskKind, Volume};
 use crate::ops::{
     BRICKS_SILENT, BlameEmpty, ExpectBricks, FindRebalance, FindRebalancing, GetBrickRoot,
@@ -162,11 +162,8 @@ pub async fn refuse_unfit_clients(
     let facts = cx.ask_all(cx.alive(), request).await;
     for (node, facts) in &facts {
         if let Ok(NodeFacts { disconnected_mount: Some((folder, pid)), .. }) = facts {
-            let mount = DisconnectedMount {
-                volume: volume.name.to_string(),
-                folder: folder.clone(),
-                pid: *pid,
-            };
+            let mount =
+                NodeMount { volume: volume.name.to_string(), folder: folder.clone(), pid: *pid };
             return Err(Refusal::staged(format!(
                 "The mount {folder} on {} is connected to no glusterd and hears of no change. Starting {starting} \
                  in this state could lead to data loss. {} first.",

@@ -247,7 +247,7 @@ pub fn told_server_quorum(records: &Records) -> String {
     }
 }
 
-/// Of volumes or snapshots.
+/// Whether a volume or a snapshot of the records has a brick on the node.
 pub fn has_bricks_on(records: &Records, node: NodeId) -> bool {
     let has_one = |volume: &Volume| volume.local_bricks(node).next().is_some();
     volumes(records).iter().any(|(volume, _)| has_one(volume))

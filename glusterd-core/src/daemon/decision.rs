@@ -62,7 +62,8 @@ const OUTDATED: &str = "Volumes go on as this node's files say, and nothing can 
                         coordinator keep'.";
 
 pub(super) const MISSED_BY_RESTORE: &str = "The pool was restored from a backup on a node that had missed changes which this node knows, or was copied from \
-     another service before them.";
+     another service before them, or decided on by such a node after the service was set back.";
+pub(super) const MISSED_BY_FILES: &str = "The pool has begun anew with the files of a node that had missed changes which this node knows.";
 pub(super) const MISSED_BY_FORCE: &str =
     "The pool was forced to go on by a node that had missed changes which this node knows.";
 const AFTER_MISSED: &str = "Volumes go on as this node's files say, and nothing can be changed here until an administrator has \
@@ -102,8 +103,8 @@ impl Decisions {
             }
             Question::Outdated { why, differences } => {
                 let told = differences.iter().map(|one| format!("{one}\n")).collect::<String>();
-                let is_missed =
-                    [MISSED_BY_RESTORE, MISSED_BY_FORCE, UNFINISHED].contains(&why.as_str());
+                let is_missed = [MISSED_BY_RESTORE, MISSED_BY_FILES, MISSED_BY_FORCE, UNFINISHED]
+                    .contains(&why.as_str());
                 let advice = if is_missed { AFTER_MISSED } else { OUTDATED };
                 (format!("{why}\n{told}"), format!("{why} {advice}"))
             }

@@ -5,7 +5,7 @@ use super::decision::Question;
 use super::lineage;
 use super::takeover::{Attempt, Takeover, is_new};
 use crate::boot::Side;
-use crate::membership::{copy_advice, is_free, noted_service, other_machines};
+use crate::membership::{Identity, copy_advice, is_free, noted_service, other_machines};
 use crate::store::{Edit, HoldCause, Readiness, VersionedView, View};
 use coord_api::{Result, without_parameters};
 use std::path::Path;
@@ -62,7 +62,19 @@ impl Takeover {
         Ok(Some(done.map_or_else(|instead| instead, |()| Attempt::Done)))
     }
 
-    /// Whether another machine runs as this node, or has done so since this daemon's start. A copy's files may have been edited for
+    /// A member whose uuid was written back goes on from what its files have noted. `false`: the service has not answered yet.
+    pub(super) async fn settle_noted_pool(&mut self) -> bool {
+        let Some((pool, generation)) = self.identity.noted_by_other else { return true };
+        let Some(versioned) = self.versioned_view().await else { return false };
+        if versioned.pool == pool {
+            self.identity = Identity { pool, generation, ..self.identity };
+            (self.lineage.pool, self.lineage.noted) = (pool, generation);
+        }
+        self.identity.noted_by_other = None;
+        true
+    }
+
+    /// Whether another machine runs as this node, or has done so for so long that this one takes no part. A copy's files may have been edited for
     /// another site, and must not count for the pool. Copies without peers and volumes can still be given uuids of their own.
     pub(super) async fn may_be_copy(&self, versioned: &VersionedView) -> Result<bool> {
         if is_free(&versioned.view) && is_free(&self.loaded.view) {

@@ -65,7 +65,8 @@ impl Takeover {
         changes
     }
 
-    /// Has the pool's options and all volumes that both sides know compared with the files that the pool has begun with.
+    /// Adds the pool's options and all volumes that both sides know to `changes`, so that they are compared with the files that the
+    /// pool has begun with.
     fn add_unchanged(&self, view: &View, changes: &mut Changes) {
         let mut others = self.loaded.all_by_others();
         others.retain(|it| {

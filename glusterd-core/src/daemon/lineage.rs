@@ -2,7 +2,7 @@
 //! the pool moved to another service. See docs/decisions/0071.
 
 use super::changes::as_service;
-use super::decision::{MISSED_BY_FORCE, MISSED_BY_RESTORE};
+use super::decision::{MISSED_BY_FILES, MISSED_BY_FORCE, MISSED_BY_RESTORE};
 use super::differences::{difference, risk_of_deletion, risks};
 use super::reconcile::{taken_options, taken_volume};
 use crate::boot::Side;
@@ -88,6 +88,9 @@ impl Lineage {
         if there.was_restored_without(&noted) {
             return Ok(Some(MISSED_BY_RESTORE.to_owned()));
         }
+        if there.has_begun_without(&versioned.view, &noted, files) {
+            return Ok(Some(MISSED_BY_FILES.to_owned()));
+        }
         // Other changes beyond a forced quorum are asked about volume by volume.
         Ok(there
             .lacks_unversioned(&versioned.view, &noted, files)
@@ -104,7 +107,7 @@ impl Lineage {
     pub async fn new_beginning(&self, store: &Store, pool: Pool) -> Result<Option<NewBeginning>> {
         let Some(noted) = self.noted.filter(|_| pool == self.pool) else { return Ok(None) };
         let there = generation(&**store.coordinator(), pool).await?;
-        Ok(match there.from_files.is_some_and(|number| number > noted.number) {
+        Ok(match there.from_files.is_some_and(|it| it.into > noted.number) {
             true => Some(NewBeginning::Files),
             false => (there.is.number > noted.number).then_some(NewBeginning::Records),
         })
@@ -125,8 +128,9 @@ impl Lineage {
         if let Some(seen) = seen {
             next.accept(seen);
         }
-        // The command that was cut off has not said which changes it takes back.
-        if there.is_unfinished {
+        // The command that was cut off has not said which changes it takes back, nor has whoever set the service back: nodes
+        // that know later ones than this node have to ask.
+        if there.is_unfinished || self.is_set_back(store).await? {
             next.note_restore(seen.unwrap_or_default());
         }
         let mut edits = match side {

@@ -465,7 +465,7 @@ mod tests {
     }
 
     async fn pool_of(mem: &str, node: NodeId) -> Option<Pool> {
-        crate::store::transfer::pool_of(&*Mem::named(mem).connect(""), node).await.unwrap()
+        crate::store::pool_of(&*Mem::named(mem).connect(""), node).await.unwrap()
     }
 
     /// The nodes have used the service before, and would go back into the pools that they had there.

@@ -11,7 +11,7 @@ use super::dump_file::load;
 use super::force::{nobody_has_gone_on, note_restore};
 use super::lineage::noted_change;
 use super::machine::machine;
-use super::other_pools::leave_in_other_pools;
+use super::other_pools::InOtherPools;
 use super::relocate::{LOCAL, Relocation};
 use super::restored_volume::{OptionDifference, RestoredVolumes};
 use crate::boot::RestoreFlags;
@@ -82,7 +82,7 @@ impl Relocation {
         if url != LOCAL {
             let gone = BTreeSet::from_iter(kept.returned.keys().copied());
             kept.elsewhere =
-                leave_in_other_pools(&*service.store, &mut records, &gone, force).await?;
+                InOtherPools::settle(&*service.store, &mut records, &gone, force).await?;
             let nodes = records.nodes();
             kept.returned.retain(|node, _| nodes.contains_key(node));
         }
@@ -102,30 +102,10 @@ impl Relocation {
         if is_known && replace {
             note_restore(&self.settings, true).await?;
         }
-        let count = records.values.len();
-        let next = match is_known && nodes.len() > 1 {
-            true => {
-                "Start glusterd here first, then on the other nodes: they come over to this store.\n"
-            }
-            false if url == LOCAL && nodes.len() > 1 => NEW_STORE,
-            false => "",
-        };
-        let (pool, kept_text) =
-            (records.pool.0, kept.told() + told_server_quorum(&records).as_str());
-        let volumes = &kept.volumes;
-        Ok(CommandAnswer {
-            text: format!(
-                "pool {pool}: {count} records, {changed} of them written to {url}, compared: equal\n{kept_text}{next}"
-            ),
-            fields: json!({"pool": pool, "records": count, "written": changed, "to": url, "kept": volumes.kept,
-                "kept_snapshots": kept.snapshots, "renamed": kept.renamed, "returned": Vec::from_iter(kept.returned.values()), "elsewhere": kept.elsewhere, "revived": kept.revived,
-                "revived_snapshots": kept.revived_snapshots, "restored_snapshots": kept.restored_snapshots,
-                "options": volumes.options, "started": volumes.started,
-                "stopped_removals": kept.stopped_removals, "stopped_sessions": volumes.stopped_sessions, "next": next.trim_end()}),
-        })
+        Ok(answer(&records, &kept, changed, url, is_known))
     }
 
-    /// Its URL without parameters. Where these settings name no service, the daemon may have others, as from its unit.
+    /// Its URL without parameters. Where these settings have the default, the daemon may have others, as from its unit.
     async fn service_in_use(&self) -> String {
         let set = without_parameters(self.settings.coordinator.url.as_str());
         let noted = noted_service(&machine(&self.settings)).await;
@@ -203,7 +183,7 @@ impl Relocation {
     /// The node goes by the restored pool, also if it was another one after its files were lost.
     async fn note_pool(&self, node: NodeId, pool: Pool) -> anyhow::Result<()> {
         let generation = noted_generation(&self.settings.workdir, pool);
-        let identity = Identity { node, pool, op_version: None, generation, is_new: false };
+        let identity = Identity::of(node, pool, generation);
         Ok(IdentityFiles::new(identity)
             .write(&machine(&self.settings), PoolMembership { node, pool })
             .await?)
@@ -233,6 +213,38 @@ impl Relocation {
     }
 }
 
+/// `changed`: how many of the records were written. `is_known`: the other nodes use the built-in store at `url` by themselves.
+fn answer(
+    records: &Records,
+    kept: &KeptAtRestore,
+    changed: usize,
+    url: &str,
+    is_known: bool,
+) -> CommandAnswer {
+    let has_peers = records.nodes().len() > 1;
+    let count = records.values.len();
+    let next = match is_known && has_peers {
+        true => {
+            "Start glusterd here first, then on the other nodes: they come over to this store.\n"
+        }
+        false if url == LOCAL && has_peers => NEW_STORE,
+        false => "",
+    };
+    let (pool, kept_text) = (records.pool.0, kept.told() + told_server_quorum(records).as_str());
+    let volumes = &kept.volumes;
+    CommandAnswer {
+        text: format!(
+            "pool {pool}: {count} records, {changed} of them written to {url}, compared: equal\n{kept_text}{next}"
+        ),
+        fields: json!({"pool": pool, "records": count, "written": changed, "to": url, "kept": volumes.kept,
+                "kept_snapshots": kept.snapshots, "renamed": kept.renamed, "returned": Vec::from_iter(kept.returned.values()), "left_in_other_pools": kept.elsewhere.left, "taken_from_other_pools": kept.elsewhere.taken,
+                "revived": kept.revived,
+                "revived_snapshots": kept.revived_snapshots, "restored_snapshots": kept.restored_snapshots,
+                "options": volumes.options, "started": volumes.started,
+                "stopped_removals": kept.stopped_removals, "stopped_sessions": volumes.stopped_sessions, "next": next.trim_end()}),
+    }
+}
+
 /// Why a restore over the records at `url` would have no effect on a node that uses another service.
 fn not_in_use(url: &str, used: &str) -> String {
     format!(
@@ -250,8 +262,7 @@ struct KeptAtRestore {
     renamed: Vec<HostRename>,
     /// Nodes that were detached since the backup, and are members again.
     returned: BTreeMap<NodeId, String>,
-    /// Names of those that stay in the pools which they have joined since.
-    elsewhere: Vec<String>,
+    elsewhere: InOtherPools,
     /// Volumes that were deleted since the backup, and are there again.
     revived: Vec<VolumeName>,
     revived_snapshots: Vec<SnapshotName>,
@@ -280,9 +291,7 @@ impl KeptAtRestore {
         lines.extend(self.renamed.iter().map(|HostRename { from, to, .. }| {
             format!("node {from}: called {to} since the backup; it keeps that name\n")
         }));
-        lines.extend(self.elsewhere.iter().map(|name| {
-            format!("node {name}: in another pool since the backup; it stays there\n")
-        }));
+        lines.push(self.elsewhere.told());
         lines.extend(self.returned.values().map(|name| {
             format!(
                 "node {name}: detached since the backup, or probed while this node was away. It is a member that is known by its \

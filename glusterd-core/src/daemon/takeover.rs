@@ -6,9 +6,10 @@
 //! stores every node has its own: one stays, the others come to it ([`PoolBootstrap`]).
 
 use super::changes::Comparison;
+use super::claims::waits_for_pool_of;
 use super::decision::{Decisions, Question};
 use super::file_systems::unknown_fsids;
-use super::lineage::Lineage;
+use super::lineage::{Lineage, noted_change};
 use super::reconcile::taken_volume;
 use super::restored_snapshots::without_restored;
 use super::unversioned::FoundAtStart;
@@ -92,7 +93,7 @@ impl Takeover {
         let health = self.store.coordinator().health();
         let searching = Arc::new(Notify::new());
         let search = searching.clone();
-        tokio::spawn(async move { self.to_the_end(&search).await });
+        tokio::spawn(async move { self.run(&search).await });
         tokio::select! {
             biased;
             _ = readiness.wait_for(|now| *now != Readiness::Comparing) => return,
@@ -103,11 +104,14 @@ impl Takeover {
         tracing::info!("the coordination service has not answered; serving the last known state");
     }
 
-    async fn to_the_end(&self, searching: &Notify) {
+    async fn run(mut self, searching: &Notify) {
         let health = self.store.coordinator().health();
         let mut earlier =
             EarlierAttempts { begun: Instant::now(), has_rejoined: false, behind_since: None };
         loop {
+            if !self.settle_noted_pool().await && *health.borrow() != Health::Closed {
+                continue;
+            }
             match self.attempt(searching, &mut earlier).await {
                 Ok(Attempt::Done) if self.added_unversioned().await => break,
                 Ok(Attempt::Done | Attempt::Again) => {}
@@ -147,24 +151,8 @@ impl Takeover {
         // Another daemon has taken a node into a pool that was alone and empty here.
         let was_taken_in = is_free(&versioned.view) && !self.loaded.changes.joined.is_empty();
         if (is_new(&versioned) || was_taken_in) && self.loaded.view.others().next().is_some() {
-            if let Some(bootstrap) = &self.bootstrap {
-                let mut is_decided = false;
-                if let Some(question) = self.against_beginning().await {
-                    is_decided = self.decisions.made(&question).await == Some(Side::Files);
-                    if !is_decided && !bootstrap.has_begun(&self.loaded.view).await {
-                        searching.notify_one();
-                        return Ok(Attempt::Undecided(question));
-                    }
-                }
-                tracing::info!("looking for the other nodes that the files name");
-                searching.notify_one();
-                let Loaded { view: files, rejected, .. } = &self.loaded;
-                let turn = match is_decided {
-                    true => BeginOrder::First,
-                    false if 2 * rejected.len() > files.peers.len() => BeginOrder::Last,
-                    false => BeginOrder::ByUuid,
-                };
-                earlier.has_rejoined |= bootstrap.run(files, turn).await;
+            if let Some(question) = self.find_others(searching, earlier).await {
+                return Ok(Attempt::Undecided(question));
             }
             let Some(newer) = self.versioned_view().await else { return Ok(Attempt::Again) };
             versioned = newer;
@@ -192,7 +180,9 @@ impl Takeover {
         }
         if is_new(&versioned) {
             let mut edits = self.claims(&versioned).await?;
-            edits.extend(takeover(&versioned, &self.identity, &self.loaded));
+            let last = noted_change(&*self.lineage.host, self.identity.pool).await;
+            let generation = Generation::of_files(self.identity.generation, last);
+            edits.extend(takeover(&versioned, &self.identity, &self.loaded, generation));
             // What an attempt has written before it was cut short is compared with the files, which stock's daemon may have changed since.
             let then =
                 if versioned.view.volumes.is_empty() { Attempt::Done } else { Attempt::Again };
@@ -209,6 +199,33 @@ impl Takeover {
             Ok(()) => Attempt::Undecided(Question::Differences(undecided)),
             Err(instead) => instead,
         })
+    }
+
+    /// With the built-in store: comes together with the nodes that the files name, or returns what has to be decided first.
+    async fn find_others(
+        &self,
+        searching: &Notify,
+        earlier: &mut EarlierAttempts,
+    ) -> Option<Question> {
+        let bootstrap = self.bootstrap.as_ref()?;
+        let mut is_decided = false;
+        if let Some(question) = self.against_beginning().await {
+            is_decided = self.decisions.made(&question).await == Some(Side::Files);
+            if !is_decided && !bootstrap.has_begun(&self.loaded.view).await {
+                searching.notify_one();
+                return Some(question);
+            }
+        }
+        tracing::info!("looking for the other nodes that the files name");
+        searching.notify_one();
+        let Loaded { view: files, rejected, .. } = &self.loaded;
+        let turn = match is_decided {
+            true => BeginOrder::First,
+            false if 2 * rejected.len() > files.peers.len() => BeginOrder::Last,
+            false => BeginOrder::ByUuid,
+        };
+        earlier.has_rejoined |= bootstrap.run(files, turn).await;
+        None
     }
 
     /// Before the node is ready: from then on it starts and stops rebalance processes as the service says.
@@ -270,7 +287,7 @@ impl Takeover {
         Err(Attempt::Again)
     }
 
-    async fn versioned_view(&self) -> Option<VersionedView> {
+    pub(super) async fn versioned_view(&self) -> Option<VersionedView> {
         self.store.followed_to(Revision(0), FIRST_VIEW).await
     }
 
@@ -309,17 +326,6 @@ impl Takeover {
     }
 }
 
-/// `peer` is in a pool that has begun without this node. It may be a former one, and nobody take this node in.
-fn waits_for_pool_of(peer: &Peer) -> Question {
-    let name = peer.hostnames.first().map_or("", String::as_str);
-    Question::Unknown {
-        why: format!(
-            "Another glusterd has taken this node into the pool of {name}, which has yet to take it in on the \
-             coordination service: that happens when glusterd starts on {name}, or by 'gluster peer probe' there."
-        ),
-    }
-}
-
 /// Completes when the coordination service is out of reach for longer than a moment.
 async fn away(mut health: watch::Receiver<Health>) {
     // A master of the built-in store that finds no quorum is degraded.
@@ -343,7 +349,12 @@ pub(super) fn is_new(versioned: &VersionedView) -> bool {
 }
 
 /// What a new pool does not know yet; an attempt that was cut short has written some of it.
-fn takeover(versioned: &VersionedView, identity: &Identity, loaded: &Loaded) -> Vec<Edit> {
+fn takeover(
+    versioned: &VersionedView,
+    identity: &Identity,
+    loaded: &Loaded,
+    generation: Generation,
+) -> Vec<Edit> {
     let on_disk = &loaded.view;
     let mut edits = Vec::new();
     for (name, state) in &loaded.states {
@@ -378,7 +389,7 @@ fn takeover(versioned: &VersionedView, identity: &Identity, loaded: &Loaded) -> 
     if let Some(here) = identity.op_version.filter(|_| versioned.view.peers.len() <= 1) {
         global.op_version = here.min(OP_VERSION_MAX);
     }
-    edits.push(Edit::PutGeneration(Generation::of_files(identity.generation)));
+    edits.push(Edit::PutGeneration(generation));
     let state = options_state(&global);
     edits.push(Edit::TakeGlobal(global, state));
     edits

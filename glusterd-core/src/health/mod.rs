@@ -27,7 +27,7 @@ pub use finding::{Finding, HEAL_WAITS, PoolHealth, Severity};
 pub use follow::HealthView;
 pub use keyless::KeylessMember;
 pub use misplaced::{MisplacedMember, look_for_members};
-pub use mounts::{DisconnectedMount, stay_disconnected};
+pub use mounts::{NodeMount, stay_disconnected};
 pub use register::{ReportSource, keep_registered};
 pub use report::{NodeReport, Symptom};
 pub use rollback::{COUNTER_FILE, RollbackWatch, is_set_back};

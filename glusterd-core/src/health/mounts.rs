@@ -1,4 +1,4 @@
-//! Mounts on a node that miss changes. Those that are connected to no daemon hear of no change of their volume: they miss the files on new
+//! A node's mounts that miss changes. Those that are connected to no daemon hear of no change of their volume: they miss the files on new
 //! bricks, and create second ones of the same names.
 //!
 //! GlusterFS's client goes through its list of daemons once and stays with the last one. It also keeps the address that it has
@@ -15,23 +15,24 @@ use tokio::time::{Instant, sleep};
 pub(super) const RECONNECT_TIME: Duration = Duration::from_secs(10);
 const LOOK_AGAIN: Duration = Duration::from_millis(250);
 
+/// A mount on a node, as findings name it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct DisconnectedMount {
+pub struct NodeMount {
     pub volume: String,
     pub folder: String,
     pub pid: i32,
 }
 
-impl From<ClientMount> for DisconnectedMount {
-    fn from(ClientMount { volume, folder, pid, .. }: ClientMount) -> DisconnectedMount {
-        DisconnectedMount { volume, folder, pid }
+impl From<ClientMount> for NodeMount {
+    fn from(ClientMount { volume, folder, pid, .. }: ClientMount) -> NodeMount {
+        NodeMount { volume, folder, pid }
     }
 }
 
-impl DisconnectedMount {
+impl NodeMount {
     /// A sentence without its full stop.
     pub fn remedy(&self) -> String {
-        let DisconnectedMount { volume, folder, pid } = self;
+        let NodeMount { volume, folder, pid } = self;
         match folder.contains("gsyncd-aux-mount") {
             true => format!("Stop and start the replication sessions of {volume}"),
             false => format!("Unmount {folder}, so that process {pid} ends, and mount it again"),
@@ -40,7 +41,7 @@ impl DisconnectedMount {
 }
 
 /// At this moment, of the pool's volumes.
-pub(super) async fn disconnected(host: &dyn Host, view: &View) -> Vec<DisconnectedMount> {
+pub(super) async fn disconnected(host: &dyn Host, view: &View) -> Vec<NodeMount> {
     let mut found = Vec::new();
     for mount in host.client_mounts().await {
         let is_lost = mount.daemon.is_none() && view.volume(&mount.volume).is_some();
@@ -51,16 +52,16 @@ pub(super) async fn disconnected(host: &dyn Host, view: &View) -> Vec<Disconnect
     found
 }
 
-/// Mounts of the pool's volumes that cannot load further translators, each as its volume and folder. Such a mount keeps its former
+/// Mounts of the pool's volumes that cannot load further translators. Such a mount keeps its former
 /// ones at a change that needs a new one, and stays connected.
-pub(super) async fn of_removed_version(host: &dyn Host, view: &View) -> Vec<(String, String)> {
+pub(super) async fn of_removed_version(host: &dyn Host, view: &View) -> Vec<NodeMount> {
     let mut found = Vec::new();
     for mount in host.client_mounts().await {
         if view.volume(&mount.volume).is_some()
             && host.loaded_files(mount.pid).await == LoadedFiles::Removed
             && is_of_pool(host, view, &mount.server).await
         {
-            found.push((mount.volume, mount.folder));
+            found.push(mount.into());
         }
     }
     found
@@ -87,7 +88,7 @@ pub async fn stay_disconnected(
     host: &dyn Host,
     view: &View,
     volume: Option<&str>,
-) -> Vec<DisconnectedMount> {
+) -> Vec<NodeMount> {
     let until = Instant::now() + RECONNECT_TIME;
     let mut found = disconnected(host, view).await;
     found.retain(|mount| volume.is_none_or(|volume| mount.volume == volume));
@@ -101,12 +102,12 @@ pub async fn stay_disconnected(
 
 /// Tells mounts that stay disconnected from those that are between two daemons, without waiting.
 #[derive(Debug, Default)]
-pub(super) struct MountWatch(Vec<(DisconnectedMount, Instant)>);
+pub(super) struct MountWatch(Vec<(NodeMount, Instant)>);
 
 impl MountWatch {
     /// Those of `found` that every look has found for [`RECONNECT_TIME`].
-    pub fn note(&mut self, found: Vec<DisconnectedMount>, now: Instant) -> Vec<DisconnectedMount> {
-        let with_time = |mount: DisconnectedMount| {
+    pub fn note(&mut self, found: Vec<NodeMount>, now: Instant) -> Vec<NodeMount> {
+        let with_time = |mount: NodeMount| {
             let known = self.0.iter().find(|(known, _)| *known == mount);
             (mount, known.map_or(now, |(_, since)| *since))
         };
@@ -122,7 +123,7 @@ mod tests {
 
     #[test]
     fn a_mount_between_two_daemons_is_not_named() {
-        let mount = || vec![DisconnectedMount { volume: "v".into(), folder: "/m".into(), pid: 7 }];
+        let mount = || vec![NodeMount { volume: "v".into(), folder: "/m".into(), pid: 7 }];
         let (mut watch, start) = (MountWatch::default(), Instant::now());
         let mut check = |at_s, found, named: usize| {
             assert_eq!(watch.note(found, start + Duration::from_secs(at_s)).len(), named, "{at_s}");

@@ -5,7 +5,7 @@
 
 use super::certificates::EndingList;
 use super::clients::{ClientRange, ClientRanges};
-use super::mounts::DisconnectedMount;
+use super::mounts::NodeMount;
 use super::sampler::NodeSample;
 use crate::host::BrickUsage;
 use crate::model::VolumeName;
@@ -20,6 +20,8 @@ const FULL_PERCENT: u64 = 90;
 const SYMPTOMS_MAX: usize = 1000;
 /// Of those with clients; a node with more leaves the others out.
 const BRICKS_MAX: usize = 1000;
+/// Processes that one symptom names.
+const PIDS_MAX: usize = 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -78,17 +80,13 @@ pub enum Symptom {
         volume: String,
         brick: String,
     },
-    /// It is one of `count` bricks here that run a GlusterFS which has been updated since.
-    FormerProgram {
-        volume: String,
-        brick: String,
+    /// So many processes of bricks and services run a GlusterFS that has been updated since; `pids` has the first of them.
+    FormerPrograms {
         count: usize,
+        pids: Vec<i32>,
     },
     /// The version of GlusterFS that the mount runs is not installed any more.
-    FormerMount {
-        volume: String,
-        folder: String,
-    },
+    FormerMount(NodeMount),
     /// It asks for its volfile by a former `name` of its node, which does not lead there any more.
     BrickNameLost {
         volume: String,
@@ -106,7 +104,7 @@ pub enum Symptom {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         volume: Option<String>,
     },
-    MountDisconnected(DisconnectedMount),
+    MountDisconnected(NodeMount),
     FullDisk {
         volume: String,
         brick: String,
@@ -277,7 +275,7 @@ pub fn report(own: OwnState<'_>) -> NodeReport {
     }
 }
 
-/// Of bricks and mounts that go on with something that they got at their start.
+/// Of processes that go on with something that they got at their start.
 fn of_starts(own: OwnState<'_>) -> Vec<Symptom> {
     let mut symptoms = Vec::new();
     let outdated = own.sample.former_encryption.iter().filter_map(|key| named(own.view, key));
@@ -285,10 +283,9 @@ fn of_starts(own: OwnState<'_>) -> Vec<Symptom> {
     let outdated = own.sample.former_translators.iter().filter_map(|key| named(own.view, key));
     symptoms.extend(outdated.map(|(volume, brick)| Symptom::FormerTranslators { volume, brick }));
     let count = own.sample.former_programs.len();
-    let first = own.sample.former_programs.iter().find_map(|key| named(own.view, key));
-    symptoms.extend(first.map(|(volume, brick)| Symptom::FormerProgram { volume, brick, count }));
-    let mounts = own.sample.former_mounts.iter().cloned();
-    symptoms.extend(mounts.map(|(volume, folder)| Symptom::FormerMount { volume, folder }));
+    let pids = own.sample.former_programs.iter().copied().take(PIDS_MAX).collect();
+    symptoms.extend((count > 0).then_some(Symptom::FormerPrograms { count, pids }));
+    symptoms.extend(own.sample.former_mounts.iter().cloned().map(Symptom::FormerMount));
     for (key, other) in &own.sample.swapped {
         let (named, other) = (named(own.view, key), other.clone());
         symptoms.extend(named.map(|(volume, brick)| Symptom::BrickSwapped {

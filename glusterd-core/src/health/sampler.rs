@@ -4,7 +4,7 @@
 //! A disk that does not answer holds up its own bricks alone: they are asked again once it has.
 
 use super::certificates::{CertificateEnds, certificate_ends};
-use super::mounts::{DisconnectedMount, MountWatch, disconnected, of_removed_version};
+use super::mounts::{MountWatch, NodeMount, disconnected, of_removed_version};
 use super::stalls::{BrickCheck, StallWatch};
 use super::trend::Trends;
 use crate::host::{BrickUsage, Host, LoadedFiles, ProcessUsage};
@@ -61,11 +61,11 @@ pub struct NodeSample {
     pub workers: Vec<SampledWorker>,
     /// By the number of the process.
     pub processes: BTreeMap<i32, ProcessUsage>,
-    pub disconnected_mounts: Vec<DisconnectedMount>,
-    /// Bricks that run a GlusterFS which has been updated since.
-    pub former_programs: Vec<BrickKey>,
-    /// Mounts whose version of GlusterFS is not installed any more, as their volumes and folders.
-    pub former_mounts: Vec<(String, String)>,
+    pub disconnected_mounts: Vec<NodeMount>,
+    /// The processes of bricks and services that run a GlusterFS which has been updated since.
+    pub former_programs: Vec<i32>,
+    /// Mounts whose version of GlusterFS is not installed any more.
+    pub former_mounts: Vec<NodeMount>,
     /// Started volumes with bricks here whose thin arbiter takes no connection, each with its `HOST:PORT`.
     pub thin_arbiters_away: Vec<(String, String)>,
     pub certificates: CertificateEnds,
@@ -164,6 +164,7 @@ impl Sampler {
                     .await,
                 lost_names: self.supervisor.with_lost_name(&view).await,
                 swapped: self.swapped(&view, &bricks).await,
+                former_programs: self.with_former_programs(processes.keys().copied()).await,
                 bricks,
                 silent,
                 stalled,
@@ -172,7 +173,6 @@ impl Sampler {
                 workers,
                 processes,
                 disconnected_mounts,
-                former_programs: self.with_former_programs(&view).await,
                 former_mounts: of_removed_version(&*self.host, &view).await,
                 thin_arbiters_away: self.thin_arbiters_away(&view).await,
                 certificates,
@@ -295,18 +295,15 @@ impl Sampler {
         found
     }
 
-    async fn with_former_programs(&self, view: &View) -> Vec<BrickKey> {
-        let mut by_process: BTreeMap<i32, Vec<BrickKey>> = BTreeMap::new();
-        for key in own_bricks(view) {
-            if let Some(running) = self.supervisor.brick(&key.volume, &key.path) {
-                by_process.entry(running.pid).or_default().push(key);
-            }
-        }
+    /// Among `pids`. Reading what a process has loaded waits for its memory, which a disk that hangs may have locked.
+    async fn with_former_programs(&self, pids: impl Iterator<Item = i32>) -> Vec<i32> {
         let mut found = Vec::new();
-        for (pid, bricks) in by_process {
-            if self.host.loaded_files(pid).await != LoadedFiles::Installed {
-                found.extend(bricks);
-            }
+        for pid in pids.filter(|pid| *pid != own_pid()) {
+            let host = self.host.clone();
+            let read = async move { host.loaded_files(pid).await };
+            let loaded =
+                self.note_reads.within(format!("process {pid}"), ANSWER_TIMEOUT, read).await;
+            found.extend(loaded.is_some_and(|it| it != LoadedFiles::Installed).then_some(pid));
         }
         found
     }

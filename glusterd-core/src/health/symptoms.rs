@@ -4,7 +4,7 @@
 
 use super::certificates::EndingList;
 use super::finding::{Finding, HEAL_WAITS, Severity, finding, of_volume};
-use super::mounts::DisconnectedMount;
+use super::mounts::NodeMount;
 use super::report::Symptom;
 use super::rollback::COUNTER_FILE;
 use crate::host::BRICK_ID_FILE;
@@ -27,10 +27,8 @@ pub(super) fn of_symptom(node: &str, symptom: &Symptom) -> Option<Finding> {
         Symptom::BrickSwapped { volume, brick, other } => brick_swapped(node, volume, brick, other),
         Symptom::FormerEncryption { volume, brick } => former_encryption(volume, brick),
         Symptom::FormerTranslators { volume, brick } => former_translators(node, volume, brick),
-        Symptom::FormerProgram { volume, brick, count } => {
-            former_program(node, volume, brick, *count)
-        }
-        Symptom::FormerMount { volume, folder } => former_mount(node, volume, folder),
+        Symptom::FormerPrograms { count, pids } => former_programs(node, *count, pids),
+        Symptom::FormerMount(mount) => former_mount(node, mount),
         Symptom::BrickNameLost { volume, brick, name } => {
             brick_name_lost(node, volume, brick, name)
         }
@@ -195,36 +193,31 @@ fn former_translators(node: &str, volume: &str, brick: &str) -> Finding {
         "The brick {brick} of {volume} was started with other translators than it is to have. It takes no option until it restarts, \
          auth.allow and root-squash included"
     );
-    let remedy = restart_brick(node, volume);
+    let remedy = format!(
+        "If it has copies, nothing waits to be healed, and its process serves no other brick: end its process on {node}, then 'gluster volume start {volume} force'. \
+         Else unmount the volume, stop it and start it"
+    );
     of_volume(volume, finding("translators-outdated", Severity::Error, brick, reason, remedy))
 }
 
-fn restart_brick(node: &str, volume: &str) -> String {
-    format!(
-        "If it has copies, nothing waits to be healed, and its process serves no other brick: end its process on {node}, then 'gluster volume start {volume} force'. \
-         Else unmount the volume, stop it and start it"
-    )
-}
-
-fn former_program(node: &str, volume: &str, brick: &str, count: usize) -> Finding {
+fn former_programs(node: &str, count: usize, pids: &[i32]) -> Finding {
+    let pids = Vec::from_iter(pids.iter().map(i32::to_string)).join(", ");
     let reason = format!(
-        "GlusterFS was updated on {node}, and {count} brick(s) there still run the former programs, without the update's fixes; \
-         as {brick} of {volume}"
+        "GlusterFS was updated on {node}, and {count} process(es) of bricks and services there still run the former programs, \
+         without the update's fixes: as {pids}. 'gluster volume status' says whose they are"
     );
-    let remedy = format!(
-        "Restart them on one node after the other, by a reboot or each by itself. {}",
-        restart_brick(node, volume)
-    );
-    finding("program-outdated", Severity::Warning, node, reason, remedy)
+    let remedy = "On one node after the other, while nothing waits to be healed: restart the machine, or end these processes and give \
+                  'gluster volume start VOLUME force'. Files without copies are away meanwhile";
+    finding("program-outdated", Severity::Warning, node, reason, remedy.to_owned())
 }
 
-fn former_mount(node: &str, volume: &str, folder: &str) -> Finding {
+fn former_mount(node: &str, mount: &NodeMount) -> Finding {
+    let NodeMount { volume, folder, .. } = mount;
     let reason = format!(
         "The mount {folder} of {volume} on {node} runs a version of GlusterFS that is not installed any more, and cannot load further \
          translators. It would miss a change that needs one, as a first copy or features.shard, and all later changes"
     );
-    let remedy = format!("On {node}: unmount {folder} and mount it again");
-    let about = format!("{folder} on {node}");
+    let (about, remedy) = (format!("{folder} on {node}"), format!("On {node}: {}", mount.remedy()));
     of_volume(volume, finding("mount-outdated", Severity::Warning, &about, reason, remedy))
 }
 
@@ -267,8 +260,8 @@ fn service_down(node: &str, service: &str, volume: Option<&str>) -> Finding {
     Finding { volume: volume.map(str::to_owned), ..found }
 }
 
-fn mount_disconnected(node: &str, mount: &DisconnectedMount) -> Finding {
-    let DisconnectedMount { volume, folder, .. } = mount;
+fn mount_disconnected(node: &str, mount: &NodeMount) -> Finding {
+    let NodeMount { volume, folder, .. } = mount;
     let reason = format!(
         "The mount {folder} of {volume} on {node} is connected to no glusterd: it hears of no change, and misses \
          files on new bricks"

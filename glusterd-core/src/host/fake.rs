@@ -335,10 +335,7 @@ impl Host for FakeHost {
     }
 
     async fn lstat_dir(&self, path: &str) -> io::Result<()> {
-        match self.fs.lstat(path)?.is_dir {
-            true => Ok(()),
-            false => Err(io::Error::from_raw_os_error(nix::libc::ENOTDIR)),
-        }
+        self.fs.lstat(path)?.is_dir.then_some(()).ok_or(nix::errno::Errno::ENOTDIR.into())
     }
 
     async fn overwrite(&self, path: &str, bytes: &[u8], _mode: u32) -> io::Result<()> {

@@ -254,8 +254,7 @@ mod tests {
             sleep(TTL / 2).await;
             mem.expire(session.id());
         };
-        let identity =
-            Identity { node: ME, pool, op_version: None, generation: None, is_new: false };
+        let identity = Identity::of(ME, pool, None);
         let identity = Arc::new(IdentityFiles::new(identity));
         let node =
             Announcement { store: store.clone(), host, identity, bind_address: None, ttl: TTL };

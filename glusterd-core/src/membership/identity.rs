@@ -39,6 +39,15 @@ pub struct Identity {
     pub generation: Option<GenerationId>,
     /// The node begins: a store that its directory holds was of another node.
     pub is_new: bool,
+    /// The pool and its generation as they were noted under another uuid. They count if the service has this node in that pool.
+    pub noted_by_other: Option<(Pool, Option<GenerationId>)>,
+}
+
+impl Identity {
+    /// Of a node that has run before, and whose files say no op-version.
+    pub fn of(node: NodeId, pool: Pool, generation: Option<GenerationId>) -> Identity {
+        Identity { node, pool, op_version: None, generation, is_new: false, noted_by_other: None }
+    }
 }
 
 /// A file that says who the node is cannot be read or written.
@@ -74,9 +83,11 @@ pub async fn load_or_create(host: &dyn Host) -> Result<Identity, IdentityError> 
     if let Some(node) = info.as_deref().and_then(|text| node_in(text, "UUID")) {
         // A copied machine was given another uuid by hand. It is in the original's pool only if the service says so.
         let is_copy = noted_node.is_some_and(|noted| noted != node);
+        let noted_by_other = pool.filter(|_| is_copy && in_use).map(|pool| (pool, generation));
         let pool = pool.filter(|_| !is_copy).unwrap_or_else(fresh_pool);
         let generation = generation.filter(|_| !is_copy);
-        let identity = Identity { node, pool, op_version, generation, is_new: is_copy && !in_use };
+        let is_new = is_copy && !in_use;
+        let identity = Identity { node, pool, op_version, generation, is_new, noted_by_other };
         IdentityFiles::new(identity).write(host, place(&identity)).await?;
         return Ok(identity);
     }
@@ -92,7 +103,7 @@ pub async fn load_or_create(host: &dyn Host) -> Result<Identity, IdentityError> 
         && let Some(node) = recovery::find(host, noted_node.or(store_owner(host).await)).await
     {
         let pool = pool.unwrap_or_else(fresh_pool);
-        let identity = Identity { node, pool, op_version: None, generation, is_new: false };
+        let identity = Identity::of(node, pool, generation);
         IdentityFiles::new(identity).write(host, place(&identity)).await?;
         return Ok(identity);
     }
@@ -107,7 +118,7 @@ pub async fn load_or_create(host: &dyn Host) -> Result<Identity, IdentityError> 
     }
     let pool = pool.filter(|_| in_use).unwrap_or_else(fresh_pool);
     let generation = generation.filter(|_| in_use);
-    Ok(Identity { node, pool, op_version: None, generation, is_new: !in_use })
+    Ok(Identity { is_new: !in_use, ..Identity::of(node, pool, generation) })
 }
 
 /// The uuid in `glusterd.info`.

@@ -206,7 +206,10 @@ impl ServiceAdmin {
         };
         match records.to_json() {
             text if text.len() <= DUMP_BYTES_MAX => TextRsp { text, ..TextRsp::default() },
-            _ => no("too large for a running glusterd: stop it and repeat the command".to_owned()),
+            _ => {
+                no("too large for a running glusterd: stop it and repeat the command with --force"
+                    .to_owned())
+            }
         }
     }
 

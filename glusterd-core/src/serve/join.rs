@@ -65,7 +65,9 @@ impl Program for Join {
             JoinProc::JOIN => done(desk.join(&invitation()?, from).await),
             JoinProc::REQUEST => desk.request().to_bytes(),
             JoinProc::RENEW_AUTHORITY => {
-                let force = RenewAuthorityReq::from_bytes(&arguments)?.force == 1;
+                // The command of an earlier build sends nothing.
+                let force =
+                    !arguments.is_empty() && RenewAuthorityReq::from_bytes(&arguments)?.force == 1;
                 done(self.admin.renew_authority(force).await)
             }
             JoinProc::STATUS => self.admin.status().await.to_bytes(),

@@ -33,9 +33,9 @@ pub struct Generation {
     /// The latest quorums of the built-in store that were forced on the way to it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forced: Vec<ForcedQuorum>,
-    /// The number of the latest generation on the way to it that has begun with one node's files, since the service had nothing.
+    /// The latest new beginning on the way to it with one node's files, since the service had nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub from_files: Option<u32>,
+    pub from_files: Option<BackupRestore>,
     /// The records are being replaced in several changes, or that was cut off. The next generation is written last, and ends it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unfinished: bool,
@@ -124,10 +124,11 @@ impl Generation {
         }
     }
 
-    /// That of a pool which begins with the files of a node that has followed `noted` last.
-    pub fn of_files(noted: Option<GenerationId>) -> Generation {
+    /// That of a pool which begins with the files of a node that has followed `noted` up to the change `last`.
+    pub fn of_files(noted: Option<GenerationId>, last: Option<LastChange>) -> Generation {
         let next = Generation::after(noted);
-        Generation { from_files: noted.map(|_| next.is.number), ..next }
+        let beginning = BackupRestore { into: next.is.number, after: last.unwrap_or_default() };
+        Generation { from_files: noted.map(|_| beginning), ..next }
     }
 
     /// What stands in its place while the records are being replaced.
@@ -162,6 +163,14 @@ impl Generation {
             && unversioned_digest(known) != unversioned_digest(there)
     }
 
+    /// Whether it has begun with files that lack the change `seen`, and `there` has other limits of quota, replication sessions or
+    /// snapshots than are `known`. The pool's options are compared by their version.
+    pub fn has_begun_without(&self, there: &View, seen: &LastChange, known: &View) -> bool {
+        let digest =
+            |view: &View| unversioned_digest(&View { global: Default::default(), ..view.clone() });
+        self.from_files.is_some_and(|it| it.has_missed(seen)) && digest(known) != digest(there)
+    }
+
     /// It comes from a backup, restored by a node that had followed the pool up to `after`.
     pub fn note_restore(&mut self, after: LastChange) {
         self.restores.push(BackupRestore { into: self.is.number, after });
@@ -175,8 +184,8 @@ impl Generation {
 
     /// Somebody has decided on the changes up to `seen`. Nodes that know later ones still have to ask.
     pub fn accept(&mut self, seen: LastChange) {
-        let missed = self.restores.iter_mut().filter(|restore| restore.has_missed(&seen));
-        missed.for_each(|restore| restore.after = seen);
+        let restores = self.restores.iter_mut().chain(&mut self.from_files);
+        restores.filter(|it| it.has_missed(&seen)).for_each(|it| it.after = seen);
         let missed = self.forced.iter_mut().filter(|forced| forced.has_missed(&seen));
         missed.for_each(|forced| forced.after = seen);
     }

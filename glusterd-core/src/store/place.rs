@@ -4,7 +4,16 @@ use super::keys::{self, Pool};
 use super::live::Store;
 use super::records::{self, MemberRecord};
 use crate::model::NodeId;
-use coord_api::{CoordinatorExt, Entry, ReadOpts, Result, Version};
+use coord_api::{Coordinator, CoordinatorExt, Entry, ReadOpts, Result, Version, if_declared};
+
+/// The pool that the node belongs to in a store.
+///
+/// # Errors
+/// The errors of a read from the store.
+pub async fn pool_of(store: &dyn Coordinator, node: NodeId) -> Result<Option<Pool>> {
+    let (entry, _) = if_declared(store.get(&keys::member(node), ReadOpts::default()).await)?;
+    Ok(entry.and_then(|entry| records::decode::<MemberRecord>(&entry.value).ok()).map(|it| it.pool))
+}
 
 impl Store {
     /// Where a node belongs, by the record that says so.

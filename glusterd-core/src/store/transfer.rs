@@ -314,15 +314,6 @@ pub async fn alive(
     Ok(nodes.collect())
 }
 
-/// The pool that the node belongs to in a store.
-///
-/// # Errors
-/// The errors of a read from the store.
-pub async fn pool_of(store: &dyn Coordinator, node: NodeId) -> coord_api::Result<Option<Pool>> {
-    let (entry, _) = if_declared(store.get(&member(node), ReadOpts::default()).await)?;
-    Ok(entry.and_then(|entry| records::decode::<MemberRecord>(&entry.value).ok()).map(|it| it.pool))
-}
-
 /// Has the nodes belong to the pool, whichever the store has them in from a former time: their daemons go by that.
 ///
 /// # Errors

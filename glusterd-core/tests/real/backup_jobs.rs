@@ -79,7 +79,7 @@ fn a_node_that_is_behind_does_not_replace_the_later_backup() {
     let (node, job) = (field.node(3), format!("dump local: {BACKUP}"));
     node.end("TERM");
     field.until("a change", SETTLE, |field| field.gluster(1, "volume set v user.a b").exit == 0);
-    refused(node, &job, "glusterd is stopped here and runs on node1, node2");
+    refused(node, &job, "not in use here and is on node1, node2");
     must(field.node(1), &format!("glusterd coordinator {job}"));
     let saved = field.node(1).read(BACKUP);
     std::fs::write(node.path(BACKUP), &saved).unwrap();

@@ -96,3 +96,48 @@ fn records_that_are_deleted_by_hand_take_no_member_out() {
     }
     writer.end(&field.client);
 }
+
+/// The third node is away from before `missed` until `lose` has run on the service's machine, and decides first.
+fn with_a_stale_decision(missed: &str, lose: &str) -> Field {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    field.must(1, "volume create v node1:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.with_service_stopped("cp -a /run/etcd /run/backup");
+    change(&field, 1, "volume quota v enable");
+    field.agree(&NODES).unwrap();
+    field.node(3).end("TERM");
+    change(&field, 1, missed);
+    field.each(&[1, 2], |node| field.node(node).end("TERM"));
+    field.with_service_stopped(lose);
+    field.start(3);
+    keep_files(&field, 3);
+    (1..=3).for_each(|value| change(&field, 3, &format!("volume set v user.a {value}")));
+    field.start(1);
+    field
+}
+
+fn asks(field: &Field, why: &str) {
+    field
+        .node(1)
+        .until(why, SETTLE, |it| it.sh("glusterd coordinator keep 2>&1").out.contains(why));
+}
+
+#[test]
+fn a_stale_decision_on_a_service_that_was_set_back_ends_no_brick() {
+    let back = "rm -r /run/etcd && mv /run/backup /run/etcd";
+    let field = with_a_stale_decision("volume add-brick v node1:/srv/b/w force", back);
+    asks(&field, "had missed changes");
+    assert_eq!(field.node(1).sh("pgrep -c glusterfsd").out, "2\n");
+    keep_files(&field, 1);
+    field.until("it counts", SETTLE, |it| it.must(3, "volume info v").contains("/srv/b/w"));
+}
+
+#[test]
+fn a_limit_of_quota_that_a_new_beginning_has_missed_is_asked_about() {
+    let field = with_a_stale_decision("volume quota v limit-usage / 1GB", "rm -r /run/etcd");
+    asks(&field, "has begun anew with the files of a node that had missed changes");
+    keep_files(&field, 1);
+    field.until("it counts", SETTLE, |it| {
+        it.gluster(3, "volume quota v list").out.contains("1.0GB")
+    });
+}

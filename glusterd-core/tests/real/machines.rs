@@ -350,6 +350,43 @@ fn a_copy_is_found_where_daemons_are_bound_to_any_address() {
     check_copy_with_edited_files(Backend::Local, AT_ANY_ADDRESS, "", "takes no part");
 }
 
+/// The copy would lead the second node, beside the original.
+#[test]
+fn a_copy_of_the_only_master_of_two_does_not_lead() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 2);
+    field.must(1, "volume create v replica 2 node{1,2}:/srv/b/v force");
+    field.agree(&[1, 2]).unwrap();
+    field.each(&[1, 3], |node| field.node(node).end("TERM"));
+    copy(&field, 1, 3);
+    field.start(1);
+    field.agree(&[1, 2]).unwrap();
+    field.start(3);
+    field.until("the copy says so", SETTLE, |field| {
+        let refused = field.gluster(3, "volume set v user.mark trial");
+        assert_ne!(refused.exit, 0);
+        field.node(3).sh("glusterd coordinator status").out.contains("one is a copy of the other")
+    });
+    field.must(2, "volume set v user.mark pool");
+    field.agree(&[1, 2]).unwrap();
+}
+
+/// The pool has changed since the member's files were noted under another uuid, as those of a neighbour are.
+#[test]
+fn a_member_whose_uuid_is_written_back_follows_its_pool() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    field.must(1, "volume create v replica 2 node{1,2}:/srv/b/v force");
+    field.agree(&[1, 2, 3]).unwrap();
+    field.node(2).end("TERM");
+    for line in ["volume set v user.mark later", "peer detach node3 force"] {
+        field.until(line, SETTLE, |field| field.gluster(1, line).exit == 0);
+    }
+    let other = "s/^node=.*/node=11111111-1111-4111-8111-111111111111/";
+    must(field.node(2), &format!("sed -i {other} /var/lib/glusterd/coordination/pool.info"));
+    field.start(2);
+    field.agree(&[1, 2]).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    assert_eq!(members(&field, 1), 2);
+}
+
 /// A usual recipe after a lost system disk. The copy has the neighbour's key and vote in it.
 #[test]
 fn a_node_is_rebuilt_from_a_neighbours_files() {

@@ -64,11 +64,15 @@ impl RaftNode {
 
     /// Since when a member has not been reached; `None` if it was reached the last time.
     pub fn lost_contact(&self, of: u64) -> Option<LostContact> {
-        self.transport.lost_contact(of)
+        // A member calls its own address only to find a copy of itself.
+        self.transport.lost_contact(of).filter(|_| of != self.identity.node)
     }
 
     /// Which masters are missing for a quorum, for people.
     fn missing_quorum(&self) -> String {
+        if let Some(original) = self.original.get() {
+            return super::copy_advice(original);
+        }
         if let Some(why) = self.voting.problem() {
             return why;
         }

@@ -20,6 +20,8 @@ mod reused_ids;
 mod single_voter;
 mod voters;
 
+pub use single_voter::copy_advice;
+
 use crate::consensus::config::{ElectionTiming, MemberConfig};
 use crate::consensus::directory::{StoreDirectory, StoreIdentity, random_id, storage_error};
 use crate::consensus::disk::StoreDisk;
@@ -37,8 +39,8 @@ use parking_lot::Mutex;
 use replicated_state::applied::AppliedState;
 use replicated_state::command::{SessionHome, StoreCommand};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
@@ -81,6 +83,8 @@ pub struct RaftNode {
     handle: tokio::runtime::Handle,
     /// `host:port` under which others reach it, once it listens.
     address: parking_lot::Mutex<Option<String>>,
+    /// Where another process has answered as this member, which is the only voter.
+    original: OnceLock<String>,
 }
 
 impl RaftNode {
@@ -171,6 +175,7 @@ impl RaftNode {
             pending_bytes: AtomicUsize::new(0),
             handle,
             address: parking_lot::Mutex::default(),
+            original: OnceLock::new(),
         })
     }
 

@@ -1,6 +1,7 @@
 //! The only voter of its store: it elects itself, after it has made sure that its followers have no newer data.
 
 use super::{RaftNode, fatal_error};
+use crate::consensus::peer_protocol::{PeerRequest, PeerResponse, TrafficClass};
 use crate::consensus::raft_types::MemberInfo;
 use coord_api::{Error, ErrorKind, Result};
 use openraft::{ReadPolicy, ServerState};
@@ -13,9 +14,17 @@ const FOLLOWERS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause before followers that do not answer are asked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
+/// What to tell people if another process answers as this member at `original`.
+pub fn copy_advice(original: &str) -> String {
+    format!(
+        "another machine answers at {original} as the same member of the store, so one is a copy of the other. Stop glusterd \
+         on the copy and remove what /var/lib/glusterd holds there. Then restart glusterd on the other one"
+    )
+}
+
 impl RaftNode {
     /// Leads when its followers have said what they have, or have had time to: a file system that was set back without a boot shows
-    /// no sign of it. If its folder is a copy, it waits for them.
+    /// no sign of it. If its folder is a copy, it waits for them. It never leads them beside its original.
     ///
     /// # Errors
     /// The Raft core has stopped.
@@ -24,8 +33,11 @@ impl RaftNode {
         followers: Vec<(u64, MemberInfo)>,
     ) -> Result<()> {
         if !followers.is_empty() {
-            let answered =
-                tokio::time::timeout(FOLLOWERS_TIMEOUT, self.has_recovered(&followers)).await;
+            let recovered = tokio::time::timeout(FOLLOWERS_TIMEOUT, self.has_recovered(&followers));
+            let (answered, has_original) = tokio::join!(recovered, self.finds_original());
+            if has_original {
+                return Ok(());
+            }
             if answered != Ok(true) && self.voting.is_copied() {
                 self.mark_without_quorum();
                 self.spawn(lead_later(Arc::downgrade(self), followers));
@@ -33,6 +45,25 @@ impl RaftNode {
             }
         }
         self.lead_now().await
+    }
+
+    /// Whether another process answers as this member at its recorded address. The member has no quorum from then on.
+    async fn finds_original(&self) -> bool {
+        let id = self.identity.node;
+        let recorded = self.raft.with_raft_state(move |state| {
+            state.membership_state.effective().get_node(&id).cloned()
+        });
+        let Ok(Some(own)) = recorded.await else { return false };
+        let request = PeerRequest::Incarnation;
+        let call = self.transport.call(id, &own, TrafficClass::Reports, request, FOLLOWERS_TIMEOUT);
+        match tokio::time::timeout(FOLLOWERS_TIMEOUT, call).await {
+            Ok(Ok(PeerResponse::Incarnation(there))) if there != self.incarnation => {
+                tracing::error!("{}", copy_advice(self.original.get_or_init(|| own.address)));
+                self.mark_without_quorum();
+                true
+            }
+            _ => false,
+        }
     }
 
     #[cfg(test)]
@@ -72,6 +103,9 @@ async fn lead_later(node: Weak<RaftNode>, followers: Vec<(u64, MemberInfo)>) {
         let Some(node) = node.upgrade().filter(|node| !node.is_stopping()) else { return };
         if !node.has_recovered(&followers).await {
             continue;
+        }
+        if node.finds_original().await {
+            return;
         }
         match node.lead_now().await {
             Ok(()) => {

@@ -12,7 +12,7 @@ use super::peer_machine::{ASKED_AT_ONCE_MAX, machine_of, peer_port};
 use super::security;
 use super::status::service_status;
 use crate::boot::Settings;
-use crate::health::{DisconnectedMount, stay_disconnected};
+use crate::health::{NodeMount, stay_disconnected};
 use crate::host::{ClientMount, foreign_listeners};
 use crate::membership::{PeerPort, RemoteDaemon, ServiceStatus, noted_node, noted_service};
 use crate::mirror::Loaded;
@@ -119,7 +119,7 @@ async fn of_mounts(client: &PeerPort, view: &View) -> Vec<String> {
         && let Ok(None) = RemoteDaemon::connect_to(at, view.me, &client.here).await
     {
         for mount in mounts.iter().filter(|mount| by_loopback(mount).is_some()).cloned() {
-            let mount = DisconnectedMount::from(mount);
+            let mount = NodeMount::from(mount);
             found.push(format!(
                 "{}: this mount finds no glusterd again once that of GlusterFS has ended here, and then hears of no \
                  change. {} after the exchange",
