@@ -1,6 +1,5 @@
 //! Which pool the nodes belong to that this node's files name, and what takes them into its own.
 
-use super::decision::Question;
 use super::takeover::{Claims, Takeover};
 use crate::model::{NodeId, Peer};
 use crate::store::keys::{Pool, RecordKind};
@@ -139,16 +138,5 @@ impl Takeover {
     pub(super) async fn has_begun(&self, pool: Pool) -> Result<bool> {
         let (global, _) = self.store.coordinator().get(&pool.global(), ReadOpts::default()).await?;
         Ok(global.is_some())
-    }
-}
-
-/// `peer` is in a pool that has begun without this node. It may be a former one, and nobody take this node in.
-pub(super) fn waits_for_pool_of(peer: &Peer) -> Question {
-    let name = peer.hostnames.first().map_or("", String::as_str);
-    Question::Unknown {
-        why: format!(
-            "Another glusterd has taken this node into the pool of {name}, which has yet to take it in on the \
-             coordination service: that happens when glusterd starts on {name}, or by 'gluster peer probe' there."
-        ),
     }
 }

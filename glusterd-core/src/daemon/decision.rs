@@ -9,6 +9,7 @@ use super::ask::RunningDaemon;
 use super::machine::machine;
 use crate::boot::{Settings, Side};
 use crate::host::Host;
+use crate::model::Peer;
 use crate::store::transfer::UNFINISHED;
 use anyhow::{Context, bail, ensure};
 use std::fs;
@@ -256,6 +257,17 @@ async fn await_comparison(settings: &Settings, undecided: &Path) -> anyhow::Resu
         sleep(Duration::from_millis(500)).await;
     }
     Ok(())
+}
+
+/// `peer` is in a pool that has begun without this node. It may be a former one, and nobody take this node in.
+pub(super) fn waits_for_pool_of(peer: &Peer) -> Question {
+    let name = peer.hostnames.first().map_or("", String::as_str);
+    Question::Unknown {
+        why: format!(
+            "Another glusterd has taken this node into the pool of {name}, which has yet to take it in on the \
+             coordination service: that happens when glusterd starts on {name}, or by 'gluster peer probe' there."
+        ),
+    }
 }
 
 #[cfg(test)]

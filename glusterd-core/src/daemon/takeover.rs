@@ -6,8 +6,7 @@
 //! stores every node has its own: one stays, the others come to it ([`PoolBootstrap`]).
 
 use super::changes::Comparison;
-use super::claims::waits_for_pool_of;
-use super::decision::{Decisions, Question};
+use super::decision::{Decisions, Question, waits_for_pool_of};
 use super::file_systems::unknown_fsids;
 use super::lineage::{Lineage, noted_change};
 use super::reconcile::taken_volume;
