@@ -22,9 +22,9 @@ impl LocalStore {
     /// The recorded address of this process's member, if another process answers there with its id. The only voter of a store
     /// asks before it leads (`consensus/node/single_voter.rs`).
     pub(super) async fn original(&self) -> Option<String> {
-        // A store that has other voters is opened with this route.
+        // A store that has other voters, or another address than before, is opened with this route.
         let StoreRoute::Masters(client) = &self.route else { return None };
-        let (node, dial) = (client.own_master().filter(|node| !node.is_alone())?, client.dial());
+        let (node, dial) = (client.own_master()?, client.dial());
         let to = node.identity.node;
         let address = self.access().status().member(to)?.info.address.clone();
         let connection =

@@ -103,12 +103,13 @@ async fn start_master(
 ) -> Result<Arc<RaftNode>> {
     let cluster = ClusterId(pool.cluster);
     let peers = Arc::new(PeerPool::default());
+    // An only voter whose address has changed comes this way too, and asks others before it leads.
+    peers.open(dial);
     let node = RaftNode::open(&config.member(Some(cluster), true), peers.clone()).await?;
     if node.identity.cluster_id() != cluster {
         let text = format!("{} holds data of another cluster", config.dir.display());
         return Err(Error::none(ErrorKind::Corrupt).because(text));
     }
-    peers.open(dial);
     start_listener(config, &node, pool, &peers).await?;
     Ok(node)
 }

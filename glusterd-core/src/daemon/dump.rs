@@ -3,7 +3,6 @@
 //! Mostly a job runs it, whose output nobody reads. So it fails where it would save records that do not count any more, or
 //! replace the backup of the pool that this node has lost. See decision 0165.
 
-use super::address::stopped_store;
 use super::answer::CommandAnswer;
 use super::ask::RunningDaemon;
 use super::backup::volumes;
@@ -15,7 +14,6 @@ use crate::model::Volume;
 use crate::store::transfer::Records;
 use crate::store::{Outdated, Pool};
 use anyhow::{Context, bail, ensure};
-use backend_local::is_sole_master;
 use coord_api::without_parameters;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -108,14 +106,10 @@ impl Relocation {
     /// # Errors
     /// Other nodes go on with the built-in store while this one's daemon is stopped.
     async fn refuse_stopped_copy(&self) -> anyhow::Result<()> {
-        // Nothing is changed without the only master.
-        if is_sole_master(&stopped_store(&self.settings)).await.unwrap_or(false) {
-            return Ok(());
-        }
         let others = others_that_run(&self.settings).await?;
         ensure!(
             others.is_empty(),
-            "the built-in store is not in use here and is on {}, so this node may lack changes: dump there. {FORCE_READS}",
+            "the built-in store is not in use here and is on {}, so this node may lack changes: dump there, or start glusterd here. {FORCE_READS}",
             others.join(", ")
         );
         Ok(())

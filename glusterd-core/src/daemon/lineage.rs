@@ -128,9 +128,9 @@ impl Lineage {
         if let Some(seen) = seen {
             next.accept(seen);
         }
-        // The command that was cut off has not said which changes it takes back, nor has whoever set the service back: nodes
-        // that know later ones than this node have to ask.
-        if there.is_unfinished || self.is_set_back(store).await? {
+        // Nothing says which changes a service lacks that was set back, left, or written in part. So nodes that know later ones
+        // than this node have to ask.
+        if there.outdated(self.noted).is_some() || self.is_set_back(store).await? {
             next.note_restore(seen.unwrap_or_default());
         }
         let mut edits = match side {

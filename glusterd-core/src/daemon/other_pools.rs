@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct InOtherPools {
     /// They are left out of the restored pool.
     pub left: Vec<String>,
-    /// The restore takes them, since it was forced.
+    /// The restore takes them: it was forced, or their pool has nothing else.
     pub taken: Vec<String>,
 }
 
@@ -31,7 +31,8 @@ impl InOtherPools {
         force: bool,
     ) -> anyhow::Result<InOtherPools> {
         let (nodes, in_use) = (records.nodes(), pools(store).await?);
-        let ids = BTreeSet::from_iter(volumes(records).iter().map(|(it, _)| it.id));
+        let bricks =
+            BTreeMap::from_iter(volumes(records).into_iter().map(|(it, _)| (it.id, it.bricks)));
         let mut by_pool: BTreeMap<uuid::Uuid, Vec<NodeId>> = BTreeMap::new();
         for node in nodes.keys() {
             let other = pool_of(store, *node).await?.filter(|pool| *pool != records.pool);
@@ -45,15 +46,15 @@ impl InOtherPools {
             let members = theirs.nodes();
             // Nodes that have lost their files may have formed a pool anew, which has nothing to lose.
             let has_own = members.keys().any(|node| !nodes.contains_key(node))
-                || volumes(&theirs).iter().any(|(it, _)| !ids.contains(&it.id));
+                || volumes(&theirs).iter().any(|(it, _)| bricks.get(&it.id) != Some(&it.bricks));
             for node in found.into_iter().filter(|node| members.contains_key(node)) {
                 let name = nodes[&node].first().cloned().unwrap_or_else(|| node.to_string());
                 if gone.contains(&node) && !has_bricks_on(records, node) {
                     records.values.remove(records.pool.peer(node).name());
                     settled.left.push(name);
-                } else if has_own {
+                } else {
                     ensure!(
-                        force,
+                        force || !(has_own || gone.contains(&node)),
                         "nothing has been changed. The node {name} of the backup belongs to the pool {other} of this service \
                          now, which would lose it and its bricks. Use a later backup, or detach it there. If that pool is not \
                          used any more, --force takes the node"

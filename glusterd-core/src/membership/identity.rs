@@ -88,7 +88,10 @@ pub async fn load_or_create(host: &dyn Host) -> Result<Identity, IdentityError> 
         let generation = generation.filter(|_| !is_copy);
         let is_new = is_copy && !in_use;
         let identity = Identity { node, pool, op_version, generation, is_new, noted_by_other };
-        IdentityFiles::new(identity).write(host, place(&identity)).await?;
+        // Those notes stay until the service has said whether they count.
+        if noted_by_other.is_none() {
+            IdentityFiles::new(identity).write(host, place(&identity)).await?;
+        }
         return Ok(identity);
     }
     let is_damaged = info.as_deref().is_some_and(|text| value(text, "UUID") != Some(""));
@@ -169,7 +172,9 @@ struct FoundIdentity {
 
 impl IdentityFiles {
     pub fn new(identity: Identity) -> IdentityFiles {
-        let generation = identity.generation.map(|generation| (identity.pool, generation));
+        let (pool, generation) =
+            identity.noted_by_other.unwrap_or((identity.pool, identity.generation));
+        let generation = generation.map(|generation| (pool, generation));
         let written = FoundIdentity { place: None, generation, service: None };
         IdentityFiles { first: place(&identity), written: Mutex::new(written) }
     }

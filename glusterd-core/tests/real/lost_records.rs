@@ -98,11 +98,12 @@ fn records_that_are_deleted_by_hand_take_no_member_out() {
 }
 
 /// The third node is away from before `missed` until `lose` has run on the service's machine, and decides first.
-fn with_a_stale_decision(missed: &str, lose: &str) -> Field {
+fn with_a_stale_decision(after_backup: fn(&Field), missed: &str, lose: &str) -> Field {
     let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
     field.must(1, "volume create v node1:/srv/b/v force");
     field.must(1, "volume start v");
     field.with_service_stopped("cp -a /run/etcd /run/backup");
+    after_backup(&field);
     change(&field, 1, "volume quota v enable");
     field.agree(&NODES).unwrap();
     field.node(3).end("TERM");
@@ -124,8 +125,26 @@ fn asks(field: &Field, why: &str) {
 
 #[test]
 fn a_stale_decision_on_a_service_that_was_set_back_ends_no_brick() {
+    check_set_back(|_| {});
+}
+
+#[test]
+fn a_stale_decision_on_a_former_generation_ends_no_brick() {
+    check_set_back(|field| {
+        let url = ETCD.url_at(&field.service_address());
+        field.each(&NODES, |node| field.node(node).end("TERM"));
+        let restore = format!(
+            "glusterd coordinator dump {url} /run/d && glusterd coordinator restore --replace /run/d {url}"
+        );
+        must(field.node(1), &restore);
+        field.each(&NODES, |node| field.start(node));
+    });
+}
+
+fn check_set_back(after_backup: fn(&Field)) {
     let back = "rm -r /run/etcd && mv /run/backup /run/etcd";
-    let field = with_a_stale_decision("volume add-brick v node1:/srv/b/w force", back);
+    let field =
+        with_a_stale_decision(after_backup, "volume add-brick v node1:/srv/b/w force", back);
     asks(&field, "had missed changes");
     assert_eq!(field.node(1).sh("pgrep -c glusterfsd").out, "2\n");
     keep_files(&field, 1);
@@ -134,7 +153,8 @@ fn a_stale_decision_on_a_service_that_was_set_back_ends_no_brick() {
 
 #[test]
 fn a_limit_of_quota_that_a_new_beginning_has_missed_is_asked_about() {
-    let field = with_a_stale_decision("volume quota v limit-usage / 1GB", "rm -r /run/etcd");
+    let field =
+        with_a_stale_decision(|_| {}, "volume quota v limit-usage / 1GB", "rm -r /run/etcd");
     asks(&field, "has begun anew with the files of a node that had missed changes");
     keep_files(&field, 1);
     field.until("it counts", SETTLE, |it| {

@@ -353,6 +353,12 @@ fn a_copy_is_found_where_daemons_are_bound_to_any_address() {
 /// The copy would lead the second node, beside the original.
 #[test]
 fn a_copy_of_the_only_master_of_two_does_not_lead() {
+    check_copy_of_only_master("");
+    check_copy_of_only_master("address = \"10.9.3.2:24007\"\\n");
+}
+
+/// `settings`: those of the copy.
+fn check_copy_of_only_master(settings: &str) {
     let field = Field::pool(Plan::of(Backend::Local, 3), 2);
     field.must(1, "volume create v replica 2 node{1,2}:/srv/b/v force");
     field.agree(&[1, 2]).unwrap();
@@ -360,6 +366,7 @@ fn a_copy_of_the_only_master_of_two_does_not_lead() {
     copy(&field, 1, 3);
     field.start(1);
     field.agree(&[1, 2]).unwrap();
+    field.configure(3, settings);
     field.start(3);
     field.until("the copy says so", SETTLE, |field| {
         let refused = field.gluster(3, "volume set v user.mark trial");
@@ -382,6 +389,10 @@ fn a_member_whose_uuid_is_written_back_follows_its_pool() {
     }
     let other = "s/^node=.*/node=11111111-1111-4111-8111-111111111111/";
     must(field.node(2), &format!("sed -i {other} /var/lib/glusterd/coordination/pool.info"));
+    field.cut_off_service();
+    field.start(2);
+    field.node(2).end("TERM");
+    field.heal();
     field.start(2);
     field.agree(&[1, 2]).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
     assert_eq!(members(&field, 1), 2);
