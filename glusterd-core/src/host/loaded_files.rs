@@ -27,10 +27,11 @@ pub(super) fn loaded_files(pid: i32) -> Result<LoadedFiles, ResourceShortage> {
 
 fn judge(maps: &str, exists: impl Fn(&str) -> bool) -> LoadedFiles {
     let of_line = |line: &str| {
-        let (fields, path) = line.split_at(line.find('/')?);
-        let path = path.strip_suffix(" (deleted)")?;
-        let is_code = fields.split(' ').nth(1)?.contains('x');
-        (is_code && path.contains("glusterfs")).then(|| {
+        let path = line[line.find('/')?..].strip_suffix(" (deleted)")?;
+        // The disperse translator runs code that it has written into a deleted file of its own.
+        let name = path.rsplit('/').next()?;
+        let is_packaged = name == "glusterfsd" || name.ends_with(".so") || name.contains(".so.");
+        (is_packaged && path.contains("glusterfs")).then(|| {
             match path.contains("/xlator/") && !exists(path) {
                 true => LoadedFiles::Removed,
                 false => LoadedFiles::Replaced,
@@ -44,18 +45,20 @@ fn judge(maps: &str, exists: impl Fn(&str) -> bool) -> LoadedFiles {
 mod tests {
     use super::*;
 
-    fn check(rights: &str, path: &str, want: LoadedFiles) {
-        let maps = format!("7f00-7f10 rw-p 0 00:00 0 \n7f10-7f20 {rights} 0 fe:00 12     {path}\n");
+    fn check(path: &str, want: LoadedFiles) {
+        let maps = format!("7f00-7f10 rw-p 0 00:00 0 \n7f10-7f20 r-xp 0 fe:00 12     {path}\n");
         assert_eq!(judge(&maps, |path| path.contains("/11.1/")), want, "{path}");
     }
 
     #[test]
     fn only_deleted_code_of_glusterfs_counts() {
-        check("r-xp", "/usr/sbin/glusterfsd", LoadedFiles::Installed);
-        check("r-xp", "/usr/lib/libc.so.6 (deleted)", LoadedFiles::Installed);
-        check("rw-s", "/srv/glusterfs/data (deleted)", LoadedFiles::Installed);
-        check("r-xp", "/usr/sbin/glusterfsd (deleted)", LoadedFiles::Replaced);
-        check("r-xp", "/usr/lib/glusterfs/11.1/xlator/a.so (deleted)", LoadedFiles::Replaced);
-        check("r-xp", "/usr/lib/glusterfs/10.3/xlator/a.so (deleted)", LoadedFiles::Removed);
+        check("/usr/sbin/glusterfsd", LoadedFiles::Installed);
+        check("/usr/lib/libc.so.6 (deleted)", LoadedFiles::Installed);
+        check("/srv/glusterfs/data (deleted)", LoadedFiles::Installed);
+        check("/usr/libexec/glusterfs/ec-code-dynamic.Ab1cD2 (deleted)", LoadedFiles::Installed);
+        check("/usr/lib/libglusterfs.so.0.0.1 (deleted)", LoadedFiles::Replaced);
+        check("/usr/sbin/glusterfsd (deleted)", LoadedFiles::Replaced);
+        check("/usr/lib/glusterfs/11.1/xlator/a.so (deleted)", LoadedFiles::Replaced);
+        check("/usr/lib/glusterfs/10.3/xlator/a.so (deleted)", LoadedFiles::Removed);
     }
 }
