@@ -56,6 +56,13 @@ impl Pool {
     async fn grow(&mut self) {
         let n = self.stores.len();
         let joined = self.join(n).await;
+        // Masters are chosen in the order in which nodes have recorded themselves, which they do after joining.
+        let deadline = Instant::now() + SOON;
+        let is_listed = |all: Vec<StoreMember>| all.iter().any(|it| it.name == format!("n{n}"));
+        while !joined.members().await.is_ok_and(is_listed) {
+            assert!(Instant::now() < deadline, "n{n} has not recorded itself");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
         self.stores.push(Some(joined));
     }
 
