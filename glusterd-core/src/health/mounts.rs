@@ -40,10 +40,14 @@ impl NodeMount {
     }
 }
 
-/// At this moment, of the pool's volumes.
-pub(super) async fn disconnected(host: &dyn Host, view: &View) -> Vec<NodeMount> {
+/// Those among `mounts` that are of the pool's volumes, and connected to no daemon.
+pub(super) async fn disconnected(
+    host: &dyn Host,
+    view: &View,
+    mounts: Vec<ClientMount>,
+) -> Vec<NodeMount> {
     let mut found = Vec::new();
-    for mount in host.client_mounts().await {
+    for mount in mounts {
         let is_lost = mount.daemon.is_none() && view.volume(&mount.volume).is_some();
         if is_lost && is_of_pool(host, view, &mount.server).await {
             found.push(mount.into());
@@ -54,9 +58,13 @@ pub(super) async fn disconnected(host: &dyn Host, view: &View) -> Vec<NodeMount>
 
 /// Mounts of the pool's volumes that cannot load further translators. Such a mount keeps its former
 /// ones at a change that needs a new one, and stays connected.
-pub(super) async fn of_removed_version(host: &dyn Host, view: &View) -> Vec<NodeMount> {
+pub(super) async fn of_removed_version(
+    host: &dyn Host,
+    view: &View,
+    mounts: Vec<ClientMount>,
+) -> Vec<NodeMount> {
     let mut found = Vec::new();
-    for mount in host.client_mounts().await {
+    for mount in mounts {
         if view.volume(&mount.volume).is_some()
             && host.loaded_files(mount.pid).await == LoadedFiles::Removed
             && is_of_pool(host, view, &mount.server).await
@@ -90,11 +98,11 @@ pub async fn stay_disconnected(
     volume: Option<&str>,
 ) -> Vec<NodeMount> {
     let until = Instant::now() + RECONNECT_TIME;
-    let mut found = disconnected(host, view).await;
+    let mut found = disconnected(host, view, host.client_mounts().await).await;
     found.retain(|mount| volume.is_none_or(|volume| mount.volume == volume));
     while !found.is_empty() && Instant::now() < until {
         sleep(LOOK_AGAIN).await;
-        let now = disconnected(host, view).await;
+        let now = disconnected(host, view, host.client_mounts().await).await;
         found.retain(|mount| now.contains(mount));
     }
     found

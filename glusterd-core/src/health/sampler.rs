@@ -151,8 +151,9 @@ impl Sampler {
             let heal_grows = growing.map(|(key, _)| key.clone()).collect();
             let (tasks, workers) = (self.tasks(&view).await, self.workers(&view).await);
             let workdir_trouble = self.workdir_trouble(&mut workdir).await;
-            let disconnected_mounts =
-                mounts.note(disconnected(&*self.host, &view).await, Instant::now());
+            let mounted = self.host.client_mounts().await;
+            let disconnected_mounts = mounts
+                .note(disconnected(&*self.host, &view, mounted.clone()).await, Instant::now());
             let sample = NodeSample {
                 former_encryption: self
                     .supervisor
@@ -173,7 +174,7 @@ impl Sampler {
                 workers,
                 processes,
                 disconnected_mounts,
-                former_mounts: of_removed_version(&*self.host, &view).await,
+                former_mounts: of_removed_version(&*self.host, &view, mounted).await,
                 thin_arbiters_away: self.thin_arbiters_away(&view).await,
                 certificates,
                 workdir_trouble,

@@ -41,7 +41,9 @@ fn has_lost_records(seen: &VersionedView, next: &VersionedView) -> bool {
     let is_in_use = view.others().next().is_some() || !view.volumes.is_empty();
     let is_lost = |key: Key| seen.versions.contains_key(&key) && !next.versions.contains_key(&key);
     let (before, now) = (&seen.last_change, &next.last_change);
-    is_in_use
+    // Most views differ only in who is up, and share their versions.
+    !Arc::ptr_eq(&seen.versions, &next.versions)
+        && is_in_use
         && now.revision <= before.revision
         && now.generation.number <= before.generation.number
         && view.peers.keys().map(|node| pool.peer(*node)).chain([pool.global()]).any(is_lost)

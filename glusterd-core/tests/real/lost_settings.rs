@@ -93,12 +93,7 @@ fn lost_settings_do_not_split_a_pool() {
 /// The steps of a move are given once more, as by a playbook.
 #[test]
 fn a_move_that_is_repeated_does_not_set_the_pool_back() {
-    let field = Field::new(Plan::of(Backend::Etcd, 3));
-    let url = named(&field);
-    choose(&field, &NODES, LOCAL);
-    field.each(&NODES, |node| field.start(node));
-    probe(&field, 1);
-    field.await_masters();
+    let (field, url) = local_pool_beside_etcd();
     field.must(1, "volume set a cluster.server-quorum-type server");
     let ran = bricks(&field);
     let copy = || {

@@ -24,7 +24,7 @@ pub fn copy_advice(original: &str) -> String {
 
 impl RaftNode {
     /// Leads when its followers have said what they have, or have had time to: a file system that was set back without a boot shows
-    /// no sign of it. If its folder is a copy, it waits for them. It never leads them beside its original.
+    /// no sign of it. If its folder is a copy, it waits for them. It does not lead if its original answers now.
     ///
     /// # Errors
     /// The Raft core has stopped.
