@@ -18,6 +18,7 @@ mod doubts;
 mod dump;
 mod dump_file;
 mod file_systems;
+mod first_records;
 mod first_use;
 mod force;
 mod former_store;

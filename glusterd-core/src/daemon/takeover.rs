@@ -8,14 +8,14 @@
 use super::changes::Comparison;
 use super::decision::{Decisions, Question, waits_for_pool_of};
 use super::file_systems::unknown_fsids;
+use super::first_records::first_records;
 use super::lineage::{Lineage, noted_change};
-use super::reconcile::taken_volume;
 use super::restored_snapshots::without_restored;
 use super::unversioned::FoundAtStart;
 use crate::boot::Side;
 use crate::membership::{BeginOrder, Identity, OwnStore, PoolBootstrap, is_free};
-use crate::mirror::{Changed, Changes, Loaded, options_state};
-use crate::model::{OP_VERSION_MAX, Peer, Volume};
+use crate::mirror::{Changed, Changes, Loaded};
+use crate::model::Peer;
 use crate::ops::{CATCH_UP_TIME, Converger};
 use crate::store::{CommitError, Edit, Generation, Readiness, Store, VersionedView};
 use coord_api::{Health, Result, Retry, Revision};
@@ -181,7 +181,7 @@ impl Takeover {
             let mut edits = self.claims(&versioned).await?;
             let last = noted_change(&*self.lineage.host, self.identity.pool).await;
             let generation = Generation::of_files(self.identity.generation, last);
-            edits.extend(takeover(&versioned, &self.identity, &self.loaded, generation));
+            edits.extend(first_records(&versioned, &self.identity, &self.loaded, generation));
             // What an attempt has written before it was cut short is compared with the files, which stock's daemon may have changed since.
             let then =
                 if versioned.view.volumes.is_empty() { Attempt::Done } else { Attempt::Again };
@@ -345,51 +345,4 @@ async fn away(mut health: watch::Receiver<Health>) {
 /// know; with it the pool is right and the files follow.
 pub(super) fn is_new(versioned: &VersionedView) -> bool {
     !versioned.versions.contains_key(&versioned.pool.global())
-}
-
-/// What a new pool does not know yet; an attempt that was cut short has written some of it.
-fn takeover(
-    versioned: &VersionedView,
-    identity: &Identity,
-    loaded: &Loaded,
-    generation: Generation,
-) -> Vec<Edit> {
-    let on_disk = &loaded.view;
-    let mut edits = Vec::new();
-    for (name, state) in &loaded.states {
-        let Some(volume) = on_disk.volumes.get(name) else { continue };
-        let there = versioned.view.volumes.get(name).map(|there| &**there);
-        // Limits of quota have a version of their own, which a first start does not compare.
-        let has_later_limits = |there: &Volume| {
-            there.id == volume.id
-                && there.version <= volume.version
-                && there.quota.version < volume.quota.version
-        };
-        if there.is_none_or(has_later_limits) {
-            edits.push(Edit::TakeVolume(Box::new(taken_volume(volume, there)), *state));
-        }
-    }
-    // Of a pool that has begun they are not taken up again: they may have been deleted while this node was away.
-    for (name, snapshot) in on_disk.snapshots.iter() {
-        if versioned.view.snapshots.get(name).is_none_or(|there| {
-            (there.created_ms, there.volume.version)
-                < (snapshot.created_ms, snapshot.volume.version)
-        }) {
-            edits.push(Edit::PutSnapshot(Box::new((**snapshot).clone())));
-        }
-    }
-    let peers = on_disk.others().filter(|peer| !versioned.view.peers.contains_key(&peer.id));
-    edits.extend(peers.cloned().map(Edit::PutPeer));
-    if !edits.is_empty() {
-        tracing::info!(records = edits.len(), "taking over the configuration on disk");
-    }
-    let mut global = (*on_disk.global).clone();
-    global.rejected = loaded.rejected.iter().copied().collect();
-    if let Some(here) = identity.op_version.filter(|_| versioned.view.peers.len() <= 1) {
-        global.op_version = here.min(OP_VERSION_MAX);
-    }
-    edits.push(Edit::PutGeneration(generation));
-    let state = options_state(&global);
-    edits.push(Edit::TakeGlobal(global, state));
-    edits
 }

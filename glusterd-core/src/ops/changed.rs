@@ -2,8 +2,9 @@
 //!
 //! Pure.
 
+use crate::mirror::Report;
 use crate::model::{VolumeName, VolumeSnapshot};
-use crate::store::View;
+use crate::store::{Freshness, View};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -47,4 +48,24 @@ fn changed_snapshots(old: &View, new: &View) -> Vec<VolumeName> {
     let gone = old.snapshots.values().filter(|snapshot| !is_in(new, snapshot));
     let came = new.snapshots.values().filter(|snapshot| !is_in(old, snapshot));
     gone.chain(came).map(|snapshot| snapshot.volume.name.clone()).collect()
+}
+
+/// What the files say after `seen`. A stale view is not written, and the next current one may share
+/// its records: a change and the loss of the service, seen as one, would never reach the disk. What
+/// could not be written is left out, so that it is tried again with the next view.
+pub(super) fn on_disk(
+    before: Option<Arc<View>>,
+    seen: &Arc<View>,
+    report: Option<Report>,
+) -> Option<Arc<View>> {
+    let report = report?;
+    if seen.freshness == Freshness::Stale {
+        return before;
+    }
+    if report.damage.is_empty() {
+        return Some(seen.clone());
+    }
+    let mut rest = View { freshness: Freshness::Stale, ..(**seen).clone() };
+    Arc::make_mut(&mut rest.volumes).retain(|name, _| !report.damaged.contains(name));
+    Some(Arc::new(rest))
 }

@@ -4,7 +4,7 @@
 //! Takes no input but the view, so a restart, a missed event and a retry are one path. Volumes
 //! converge side by side; one volume's changes in order.
 
-use super::changed::{all_volumes, changed_volumes};
+use super::changed::{all_volumes, changed_volumes, on_disk};
 use super::held::{HELD_MAX, Held, joined};
 use super::kept::{CATCH_UP_TIME, KeptVolumes};
 use super::progress::NodeProgress;
@@ -366,26 +366,6 @@ impl Converger {
             self.after_writing(&report, false);
         }
     }
-}
-
-/// What the files say after `seen`. A stale view is not written, and the next current one may share
-/// its records: a change and the loss of the service, seen as one, would never reach the disk. What
-/// could not be written is left out, so that it is tried again with the next view.
-fn on_disk(
-    before: Option<Arc<View>>,
-    seen: &Arc<View>,
-    report: Option<Report>,
-) -> Option<Arc<View>> {
-    let report = report?;
-    if seen.freshness == Freshness::Stale {
-        return before;
-    }
-    if report.damage.is_empty() {
-        return Some(seen.clone());
-    }
-    let mut rest = View { freshness: Freshness::Stale, ..(**seen).clone() };
-    Arc::make_mut(&mut rest.volumes).retain(|name, _| !report.damaged.contains(name));
-    Some(Arc::new(rest))
 }
 
 #[cfg(test)]

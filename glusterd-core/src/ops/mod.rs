@@ -63,6 +63,7 @@ mod quota_usage;
 mod refusals;
 mod removed_bricks;
 mod request;
+mod request_rules;
 mod respond;
 mod response;
 mod roots;
