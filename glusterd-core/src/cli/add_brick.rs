@@ -19,6 +19,7 @@ use super::motion::{blame_new, by_node, expect_new, mark_new, refuse_former_task
 use super::root_attributes::copy_root_attributes;
 use super::shards::refuse_added_shards;
 use super::stale_attributes::may_have_files;
+use super::unreached::refuse_unreached;
 use crate::model::{Brick, BrickSpec, Kind, Layout, Refusal, Status, Volume};
 use crate::ops::{
     Access, AwaitClients, CommandHooks, Commit, FindOpenFile, JoiningBricks, Operation,
@@ -178,7 +179,14 @@ impl AddBrick {
             }
         };
         match down {
-            None => Ok(()),
+            None => {
+                refuse_unreached(
+                    cx,
+                    volume,
+                    volume.bricks.iter().map(|it| (it.node, it.host.as_str())),
+                )
+                .await
+            }
             Some(brick) => Err(Refusal::staged(format!(
                 "Brick {} is down, changing replica count needs all the bricks to be up to avoid \
                  data loss",

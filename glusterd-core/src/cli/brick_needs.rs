@@ -1,4 +1,5 @@
-//! Whether the nodes of a volume's bricks have what its options name: certificates, lists of revoked ones, a folder for changelogs.
+//! Whether the nodes of a volume's bricks have what its options name: certificates, lists of revoked ones, a folder for changelogs,
+//! the site's own translators, a release with which compression works.
 //!
 //! Bricks that run would go on, and the fault would show at their next start or a client's next connection.
 //!
@@ -6,9 +7,10 @@
 
 use super::bricks::PlacedBrick;
 use super::common::{STAGING, all_done, holders};
+use super::unreached::refuse_unreached;
 use crate::model::{DAEMON_PORT, NodeId, Refusal, Volume, daemon_port};
-use crate::ops::{CheckEncryption, MakeChangelogFolder, NodeError, PlanContext};
-use crate::options::OptionChange;
+use crate::ops::{CheckEncryption, CheckRelease, MakeChangelogFolder, NodeError, PlanContext};
+use crate::options::{COMPRESSION, OptionChange, user_translator};
 use crate::store::View;
 use std::collections::BTreeSet;
 
@@ -37,6 +39,7 @@ pub fn refuse_snapd_at_other_port(view: &View, change: &OptionChange) -> Result<
 struct BrickNeeds {
     encryption: Option<CheckEncryption>,
     changelogs: Option<MakeChangelogFolder>,
+    release: Option<CheckRelease>,
 }
 
 impl BrickNeeds {
@@ -50,13 +53,22 @@ impl BrickNeeds {
             revoked: volume.revocation_folders().map(str::to_owned),
         });
         let changelogs = value(CHANGELOG_FOLDER).map(|path| MakeChangelogFolder { path });
-        BrickNeeds { encryption, changelogs }
+        let translators = volume.options.iter().filter_map(|(key, _)| user_translator(key));
+        let release = CheckRelease {
+            volume: volume.name.to_string(),
+            translators: translators.map(str::to_owned).collect(),
+            is_compressed: volume.options.is_on(COMPRESSION),
+        };
+        let release = (release.is_compressed || !release.translators.is_empty()).then_some(release);
+        BrickNeeds { encryption, changelogs, release }
     }
 
     fn without(self, former: &BrickNeeds) -> BrickNeeds {
         BrickNeeds {
             encryption: self.encryption.filter(|it| Some(it) != former.encryption.as_ref()),
             changelogs: self.changelogs.filter(|it| Some(it) != former.changelogs.as_ref()),
+            // `volume set` asks about a new translator itself, and compression does not change while bricks run.
+            release: None,
         }
     }
 
@@ -65,6 +77,9 @@ impl BrickNeeds {
         let mut answers = Vec::new();
         if let Some(encryption) = self.encryption {
             answers.extend(cx.ask_all(nodes.clone(), encryption).await);
+        }
+        if let Some(release) = self.release {
+            answers.extend(cx.ask_all(nodes.clone(), release).await);
         }
         if let Some(changelogs) = self.changelogs {
             answers.extend(cx.ask_all(nodes, changelogs).await);
@@ -103,7 +118,7 @@ pub async fn check_changed_needs(
 /// Asks the nodes with bricks of the volume.
 ///
 /// # Errors
-/// On one of them bricks would not start, or would lock every client out.
+/// On one of them bricks would not start, would lock every client out, or would corrupt files.
 pub async fn check_needs(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Refusal> {
     BrickNeeds::of(volume).check(cx, holders(cx.view, volume)).await
 }
@@ -111,7 +126,7 @@ pub async fn check_needs(cx: &PlanContext<'_>, volume: &Volume) -> Result<(), Re
 /// Asks the nodes of new bricks of a started volume, and no others: a node that lacks something has to be replaceable.
 ///
 /// # Errors
-/// As [`check_needs`].
+/// As [`check_needs`] and [`refuse_unreached`].
 pub async fn check_needs_of_new(
     cx: &PlanContext<'_>,
     volume: &Volume,
@@ -120,6 +135,8 @@ pub async fn check_needs_of_new(
     if !volume.is_started() {
         return Ok(());
     }
+    refuse_unreached(cx, volume, new.iter().map(|brick| (brick.node, brick.spec.host.as_str())))
+        .await?;
     let nodes: BTreeSet<NodeId> = new.iter().map(|brick| brick.node).collect();
     BrickNeeds::of(volume).check(cx, nodes.into_iter().collect()).await
 }

@@ -214,6 +214,12 @@ impl PoolStatus {
     }
 }
 
+/// The bricks of the subvolume that has the brick at position `at`, with their positions.
+pub fn set_of(volume: &Volume, at: usize) -> impl Iterator<Item = (usize, &Brick)> {
+    let leaf = volume.layout.leaf();
+    volume.bricks.iter().enumerate().skip(at / leaf * leaf).take(leaf)
+}
+
 /// For a check that cannot do without the answer of a node which was up when the command began. `way_around`: a space and a sentence, or nothing.
 pub fn unanswered(brick: &Brick, error: &NodeError, way_around: &str) -> Refusal {
     Refusal::staged(format!(

@@ -2,8 +2,7 @@
 //!
 //! Nothing waits to be healed for such a file. Once too few intact fragments are left, a dispersed file reads as empty. Seen on 11.1.
 
-use super::common::{PoolStatus, unanswered};
-use super::last_copy::set_of;
+use super::common::{PoolStatus, set_of, unanswered};
 use crate::model::{Brick, BrickSpec, Kind, Refusal, Volume};
 use crate::ops::{FindCorrupted, PlanContext};
 use std::collections::BTreeSet;

@@ -8,10 +8,11 @@
 use super::common::CommandArgs;
 use super::hosts::HostTable;
 use super::peers::NO_QUORUM;
-use crate::membership::{member, without_master};
+use crate::membership::{member, of_released, without_master};
 use crate::model::{Brick, NodeId, PeerState, Refusal};
 use crate::ops::{
-    Access, AwaitGone, Commit, NodeError, Operation, PlanContext, STILL_NEEDED, TellTime,
+    Access, AwaitGone, Commit, FindOtherPool, NodeError, NodeInfo, Operation, PlanContext,
+    STILL_NEEDED, TellTime,
 };
 use crate::options::{MASTERS, master_names};
 use crate::rpc::Dict;
@@ -158,6 +159,29 @@ fn refuse_needed_master(
     .with_errno(code::FRIEND_DOWN))
 }
 
+/// Why a member that is up should stay: its machine would be switched off next, and no other one can take over its part of the service.
+pub fn why_service_needs(view: &View, site: &NodeInfo, node: NodeId) -> Option<String> {
+    let names = &view.peers.get(&node).filter(|_| view.alive.contains(&node))?.hostnames;
+    let host = site.service_hosts.iter().find(|host| names.contains(host))?;
+    Some(format!(
+        "{host} has a brick of the coordination service, which no other node can take over. Move the pool to a service without it first, \
+         by 'glusterd coordinator copy'; or keep its machine and its glusterd running, and give 'gluster peer detach {host} force'"
+    ))
+}
+
+/// Gives the node a pool of its own. `None`: stock's daemon or a restore has taken it into another pool of the service, which would
+/// lose it with its bricks.
+async fn release(cx: &PlanContext<'_>, node: NodeId) -> Result<Option<Edit>, Refusal> {
+    if !cx.node.built_in_store && !cx.view.alive.contains(&node) {
+        let found = cx.ask_here(FindOtherPool { node: node.0 }).await;
+        if let Some(pool) = found.map_err(|error| Refusal::handler(error.text()))? {
+            tracing::info!(%node, pool, "the node that is detached stays in its other pool");
+            return Ok(None);
+        }
+    }
+    Ok(Some(Edit::Release { node, to: Pool(cx.fresh[0]), global: of_released(cx.view) }))
+}
+
 #[async_trait]
 impl Operation for DetachPeer {
     fn access(&self) -> Access {
@@ -168,17 +192,20 @@ impl Operation for DetachPeer {
         let hosts = HostTable::look_up(cx, std::slice::from_ref(&self.host)).await?;
         let node = self.who(cx.view, &hosts)?;
         self.check(cx.view, node)?;
+        if let Some(why) = why_service_needs(cx.view, cx.node, node).filter(|_| !self.force) {
+            return Err(Refusal::handler(why).with_errno(code::FRIEND_DOWN));
+        }
         if cx.node.built_in_store && cx.view.alive.contains(&node) {
             // A node that has just died keeps its session for some seconds.
             let answers = cx.ask_all(cx.alive(), TellTime).await.into_iter();
             let up = answers.filter(|(_, it)| !it.as_ref().is_err_and(NodeError::is_silence));
             refuse_needed_master(cx.view, &up.map(|(node, _)| node).collect(), node, &self.host)?;
         }
-        let mut global = (*cx.view.global).clone();
-        global.options.remove(MASTERS);
-        let mut edits =
-            vec![Edit::DeletePeer(node), Edit::Release { node, to: Pool(cx.fresh[0]), global }];
-        edits.extend(without_master(cx.view, node).map(Edit::PutGlobal));
+        let mut edits = vec![Edit::DeletePeer(node)];
+        edits.extend(release(cx, node).await?);
+        let mut global = without_master(cx.view, node).unwrap_or_else(|| (*cx.view.global).clone());
+        global.detached.remove(&node);
+        edits.extend((global != *cx.view.global).then_some(Edit::PutGlobal(global)));
         let left = cx.view.others().filter(|peer| peer.id != node).count();
         if left == 0 && cx.view.peers.contains_key(&cx.view.me) {
             // Alone again: nobody needs a name for this node.

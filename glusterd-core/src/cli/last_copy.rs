@@ -3,7 +3,8 @@
 //! Stock's daemon does not look. An administrator who gives up what a brick has stops it first, by `reset-brick … start`: one that
 //! has crashed may be started again.
 
-use super::common::PoolStatus;
+use super::common::{PoolStatus, set_of};
+use super::missing_mounts::bricks_lacking_mounts;
 use super::new_copies::{copies_that_count, empty_copies, lacking_names};
 use super::restarted::await_returning_mounts;
 use crate::host::FragmentVersions;
@@ -177,18 +178,27 @@ pub async fn find_lost_quorum(
         }
         false => BTreeSet::new(),
     };
+    let unreached = match had_quorum && up[at % leaf] && volume.is_started() {
+        true => bricks_lacking_mounts(cx, volume, at).await,
+        false => BTreeSet::new(),
+    };
     up[at % leaf] = false;
     let lacks_bricks = !has_quorum(&up);
+    up.iter_mut().zip(&set).for_each(|(up, brick)| *up &= !unreached.contains(&brick.id));
+    let lacks_mounts = !has_quorum(&up);
     up.iter_mut().zip(&set).for_each(|(up, brick)| *up &= !lacking.contains(&brick.id));
     if !had_quorum || has_quorum(&up) || !has_mounts(cx, volume, leaving).await {
         return None;
     }
     let (name, brick) = (&volume.name, leaving.spec());
-    let remedy = match lacks_bricks {
-        true => format!(
+    let remedy = match (lacks_bricks, lacks_mounts) {
+        (true, _) => format!(
             "Start the other nodes, their glusterd and their bricks (gluster volume start {name} force)"
         ),
-        false => format!(
+        (_, true) => format!(
+            "Some mounts have no connection to another brick of the set, as 'gluster volume status {name} clients' shows: let them reach it"
+        ),
+        _ => format!(
             "Another copy lacks files: wait until 'gluster volume heal {name} info' lists nothing"
         ),
     };
@@ -330,12 +340,6 @@ fn needed_fragments(
         alike < enough && others.len() - alike <= layout.redundancy as usize
     };
     own.iter().filter(is_needed).map(|(gfid, _)| *gfid).collect()
-}
-
-/// The bricks of the subvolume that has the brick at position `at`, with their positions.
-pub fn set_of(volume: &Volume, at: usize) -> impl Iterator<Item = (usize, &Brick)> {
-    let leaf = volume.layout.leaf();
-    volume.bricks.iter().enumerate().skip(at / leaf * leaf).take(leaf)
 }
 
 /// Whole sets that leave hand nothing over.

@@ -5,8 +5,7 @@
 //! serves it: a mount of a folder reaches a new brick only after the rebalance, and behind NAT one machine may count as two. Stock's daemon never looks.
 
 use super::absent_daemons::{first_without_daemon, names_of_away, refuse_unseen_mounts};
-use super::common::holders;
-use super::last_copy::set_of;
+use super::common::{holders, set_of};
 use super::relayed_mounts::RelayedMounts;
 use super::restarted::await_returning_mounts;
 use crate::health::MountsByBrick;
@@ -110,9 +109,7 @@ pub async fn await_mounts_at_sets(cx: &PlanContext<'_>, volume: &Volume, positio
         return;
     }
     let set = |at: usize| set_of(volume, at).map(|(_, brick)| brick);
-    let mut nodes = holders(cx.view, volume);
-    nodes.retain(|node| positions.iter().flat_map(|at| set(*at)).any(|it| it.node == *node));
-    let begun = Instant::now();
+    let (mut nodes, begun) = (holders_of_sets(cx, volume, positions), Instant::now());
     while begun.elapsed() < NEW_BRICK_TIME {
         let found = mounts_at_bricks(cx, volume, &mut nodes).await;
         let count = |brick: &Brick| Some(found.get(&brick.node)?.get(&brick.path)?.len());
@@ -124,6 +121,46 @@ pub async fn await_mounts_at_sets(cx: &PlanContext<'_>, volume: &Volume, positio
         tokio::time::sleep(PAUSE).await;
     }
     tracing::warn!(volume = %volume.name, "some mounts do not reach all bricks that stay, and may lose their quorum");
+}
+
+fn holders_of_sets(cx: &PlanContext<'_>, volume: &Volume, positions: &[usize]) -> Vec<NodeId> {
+    let bricks = || positions.iter().flat_map(|at| set_of(volume, *at));
+    let mut nodes = holders(cx.view, volume);
+    nodes.retain(|node| bricks().any(|(_, brick)| brick.node == *node));
+    nodes
+}
+
+/// The ids of the running bricks that lack a mount of the one at `at`, as behind a firewall. A client that is just connecting or leaving
+/// does not count, since the bricks are asked twice.
+pub async fn bricks_lacking_mounts(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    at: usize,
+) -> BTreeSet<String> {
+    let mut nodes = holders_of_sets(cx, volume, &[at]);
+    let first = lacking_mounts(volume, at, &mounts_at_bricks(cx, volume, &mut nodes).await);
+    if first.is_empty() {
+        return first;
+    }
+    tokio::time::sleep(PAUSE).await;
+    &first & &lacking_mounts(volume, at, &mounts_at_bricks(cx, volume, &mut nodes).await)
+}
+
+/// Only an address counts that a further brick sees too: a brick sees the containers of its own node without their address translation.
+fn lacking_mounts(
+    volume: &Volume,
+    at: usize,
+    found: &BTreeMap<NodeId, MountsByBrick>,
+) -> BTreeSet<String> {
+    let mounts = |brick: &Brick| found.get(&brick.node)?.get(&brick.path);
+    let Some(leaving) = mounts(&volume.bricks[at]) else { return BTreeSet::new() };
+    let staying = set_of(volume, at).filter(|(it, _)| *it != at);
+    let staying = Vec::from_iter(staying.filter_map(|(_, it)| Some((&it.id, mounts(it)?))));
+    let is_shared = |address: &String| staying.iter().any(|(_, it)| it.contains(address));
+    let lacks = |own: &BTreeSet<String>| {
+        own.len() < leaving.len() && leaving.difference(own).any(is_shared)
+    };
+    staying.iter().filter(|(_, own)| lacks(own)).map(|(id, _)| (*id).clone()).collect()
 }
 
 /// Waits for mounts that no daemon serves: ten seconds, and if there is a `way_around` until the command is 45 seconds old. Those of a member
@@ -358,6 +395,27 @@ fn missed_set<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_brick_lacks_a_mount_that_two_others_have() {
+        let check = |seen: [&str; 3], want: usize| {
+            let volume = crate::supervise::sample::numbered(&["/a", "/b", "/c"]);
+            let mut volume =
+                Volume { layout: crate::model::Layout { replica: 3, ..volume.layout }, ..volume };
+            volume.layout.kind = crate::model::Kind::Replicate;
+            let row = |(brick, seen): (&Brick, &str)| {
+                (brick.path.clone(), seen.split_whitespace().map(str::to_owned).collect())
+            };
+            let found =
+                [(volume.bricks[0].node, volume.bricks.iter().zip(seen).map(row).collect())].into();
+            assert_eq!(lacking_mounts(&volume, 0, &found).len(), want, "{seen:?}");
+        };
+        check(["x y", "x y", "x"], 1);
+        check(["x", "x", ""], 1);
+        // Containers on the node of the first brick, and on that of the last one.
+        check(["c1 c2", "node", "node"], 0);
+        check(["node", "node", "c1"], 0);
+    }
     use crate::model::{Kind, Layout};
     use crate::supervise::sample::{ME, volume};
 

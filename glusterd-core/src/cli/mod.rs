@@ -78,11 +78,13 @@ mod transcripts;
 mod trend;
 mod unhealed;
 mod unmoved_files;
+mod unreached;
 mod upkeep;
 mod wish;
 
 pub use bitrot::op as bitrot_form;
 pub use client_work::{HEAL_TOOL, OUTPUT, QUOTA_USAGE, REPLICATION_KEYS};
+pub use detach::why_service_needs;
 pub use heal::{IF_HEALED, op as heal_form};
 pub use hosts::refuse_unknown_host;
 pub use quota::form as quota_form;

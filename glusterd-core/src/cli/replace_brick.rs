@@ -8,7 +8,7 @@
 
 use super::brick_needs::check_needs_of_new;
 use super::bricks::{PlacedBrick, WantedBricks};
-use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, handler_volume};
+use super::common::{self, CommandArgs, PRE_VALIDATION, PoolStatus, handler_volume, set_of};
 use super::compression::refuse_compression;
 use super::corrupted_files::refuse_last_intact;
 use super::former_bricks::{
@@ -17,7 +17,7 @@ use super::former_bricks::{
 };
 use super::hosts::{HostTable, find_brick};
 use super::last_copy::{
-    refuse_last_copies, refuse_lost_quorum, refuse_needed_fragments, set_of, status_of_sets,
+    refuse_last_copies, refuse_lost_quorum, refuse_needed_fragments, status_of_sets,
 };
 use super::missing_mounts::{
     await_mounts_at_sets, await_stranded_mounts, refuse_cut_off_mounts, refuse_mounts_of_old_brick,

@@ -2,7 +2,7 @@
 //! when it is switched on again. Stock's daemon does not ask.
 
 use super::bricks::PlacedBrick;
-use super::last_copy::set_of;
+use super::common::set_of;
 use crate::host::FormerContents;
 use crate::model::{Brick, Refusal, SHARDING, Volume};
 use crate::ops::{FindShard, PlanContext, Responses};

@@ -3,10 +3,10 @@
 //! The brick is emptied next, and stock's daemon does not look. The command is also the way to give such files up, and the way to stop a brick
 //! whose disk has failed. So only harm that was found counts, and the command goes on when it is given again (decision 0153).
 
-use super::common::{PRE_VALIDATION, PoolStatus, blamed};
+use super::common::{PRE_VALIDATION, PoolStatus, blamed, set_of};
 use super::corrupted_files::find_last_intact;
 use super::last_copy::{
-    find_lost_quorum, find_needed_fragment, find_silent_thin_arbiter, set_of, status_of_sets,
+    find_lost_quorum, find_needed_fragment, find_silent_thin_arbiter, status_of_sets,
 };
 use super::missing_mounts::await_mounts_at_sets;
 use super::new_copies::{copies_that_count, empty_copies};

@@ -1,6 +1,6 @@
 //! Whether any copy of a volume is behind another one, by the bricks' own notes. It needs no process to run.
 
-use super::last_copy::set_of;
+use super::common::set_of;
 use super::stale_attributes::may_have_files;
 use crate::model::{Kind, Refusal, Status, Volume};
 use crate::ops::{FindUnhealed, PlanContext};

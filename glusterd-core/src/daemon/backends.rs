@@ -67,6 +67,13 @@ pub async fn run_own_part(url: &str, workdir: &Path) -> Result<()> {
     Ok(())
 }
 
+/// The hosts on which [`run_own_part`] starts something, without ports and brackets.
+pub fn hosts_with_part(url: &str) -> Vec<String> {
+    let parsed = coord_api::ServiceUrl::parse(url, 1).ok().filter(|it| it.scheme == "gfapi");
+    let name = |host: &String| Some(host.rsplit_once(':')?.0.trim_matches(['[', ']']).to_owned());
+    parsed.iter().flat_map(|it| &it.hosts).filter_map(name).collect()
+}
+
 /// Ends this node's part of a service that the nodes run themselves, once the pool is known to use the one at `url`. Until
 /// then the setting may be a mistake, and the other nodes need this part.
 pub async fn end_former_part(store: Arc<Store>, url: String, workdir: PathBuf) {

@@ -45,7 +45,8 @@ impl Comparison<'_> {
                 None => false,
             };
             let verdict = judge(changed, there.map(|there| there.id), was_taken);
-            let is_doubtful = verdict == SnapshotVerdict::Forget && self.backups.may_lack_snapshots;
+            let is_doubtful = verdict == SnapshotVerdict::Forget
+                && (self.backups.may_lack_snapshots || self.has_lost_peers);
             let verdict = match (verdict, self.decided) {
                 (_, None) if is_doubtful => SnapshotVerdict::Undecided,
                 (_, Some(Side::Service)) if is_doubtful => SnapshotVerdict::Keep,

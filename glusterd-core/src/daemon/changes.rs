@@ -28,6 +28,8 @@ pub(super) struct Comparison<'a> {
     pub backups: &'a OutOfBackup,
     /// The peers that the files have as rejected.
     pub rejected: &'a [NodeId],
+    /// Whether the files have lost peers. The node may have been on the side that was detached, which loses the pool's volumes.
+    pub has_lost_peers: bool,
     /// What counts where both sides were changed, if an administrator has said so.
     pub decided: Option<Side>,
 }
@@ -60,7 +62,9 @@ impl Comparison<'_> {
                 }
                 return Ok(found);
             }
-            Some(Side::Service) if changes.is_detached => return Ok(found),
+            Some(Side::Service) if changes.is_detached || changes.is_of_other_pool => {
+                return Ok(found);
+            }
             _ => {}
         }
         for changed in volumes {
@@ -70,7 +74,10 @@ impl Comparison<'_> {
             }
         }
         self.snapshots(changes, &mut found).await?;
-        self.global(changes.options.as_ref(), op_version, &mut found).await?;
+        self.global(changes, op_version, &mut found).await?;
+        if changes.is_of_other_pool && !found.undecided.is_empty() {
+            found.undecided.push(OF_OTHER_POOL.to_owned());
+        }
         let left = changes.left.iter().filter(|_| found.undecided.is_empty());
         for peer in left.filter_map(|id| self.versioned.view.peers.get(id)) {
             let name = peer.hostnames.first().map_or("", String::as_str);
@@ -103,13 +110,15 @@ impl Comparison<'_> {
         let is_doubtful = |(files, there): (&Arc<Volume>, &Arc<Volume>)| {
             has_missed_limits(files, there)
                 || self.beside.get(name).is_some_and(|it| it.may_revive_session(files, there))
-                || (files.id != there.id && self.backups.volumes.contains(name))
+                || (files.id != there.id
+                    && (self.has_lost_peers || self.backups.volumes.contains(name)))
         };
         Ok(match judge(sides, is_deleted) {
             // Somebody may have removed the folders by hand, or restored a backup.
             Verdict::Delete if self.files.volumes.is_empty() || self.backups.may_lack_volumes => {
                 Verdict::Undecided
             }
+            Verdict::Delete if self.has_lost_peers => Verdict::Undecided,
             Verdict::Take if files.zip(there).is_some_and(is_doubtful) => Verdict::Undecided,
             Verdict::Take if !self.lost_settings(name).is_empty() => Verdict::Undecided,
             Verdict::Keep | Verdict::Older
@@ -218,14 +227,14 @@ impl Comparison<'_> {
     /// The pool's options, its op-version and the rejected peers that have yet to come are one record.
     async fn global(
         &self,
-        changed: Option<&Changed<()>>,
+        changes: &Changes,
         op_version: Option<u32>,
         found: &mut Compared,
     ) -> Result<()> {
         let there = &self.versioned.view.global;
         let mut global = (**there).clone();
         let mut taken = None;
-        if let Some(Changed { was, now: Some(now), .. }) = changed {
+        if let Some(Changed { was, now: Some(now), .. }) = &changes.options {
             let taken_before = self.taken(&self.versioned.pool.taken_options()).await?;
             let there_state = Some(options_state(there));
             let sides =
@@ -274,6 +283,8 @@ impl Comparison<'_> {
         global.rejected.extend(self.rejected);
         let is_settled = found.undecided.is_empty();
         global.rejected.retain(|node| peers.contains_key(node) && !(node == me && is_settled));
+        global.detached.extend(&changes.left);
+        global.detached.retain(|node| peers.contains_key(node));
         found.edits.extend(match taken {
             Some(state) => Some(Edit::TakeGlobal(global, state)),
             None => (global != Global::clone(there)).then_some(Edit::PutGlobal(global)),
@@ -316,6 +327,10 @@ const REJECTED: &str =
 const DETACHED: &str = "this node's files name none of its peers any more: another glusterd has \
                         detached them. Volumes that they do not have stay in any case, and this node is a \
                         member of their pool until it is detached again";
+
+const OF_OTHER_POOL: &str = "this node's files have lost peers and all volumes of their pool, and have others\n  If another glusterd has \
+                             detached this node, neither answer is the right one: 'gluster peer detach' of it, on a node of its former \
+                             pool, lets both go on apart";
 
 /// Whether the files have changes that were made beyond a forced quorum, though their version is the lower one.
 fn went_apart((files, there): (&Arc<Volume>, &Arc<Volume>)) -> bool {

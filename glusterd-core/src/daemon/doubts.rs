@@ -5,11 +5,14 @@ use super::decision::Question;
 use super::lineage;
 use super::takeover::{Attempt, Takeover, is_new};
 use crate::boot::Side;
-use crate::membership::{Identity, copy_advice, is_free, noted_service, other_machines};
-use crate::store::{Edit, HoldCause, Readiness, VersionedView, View};
+use crate::membership::{
+    Identity, copy_advice, is_free, noted_service, of_released, other_machines, visits_of,
+};
+use crate::store::{Edit, HoldCause, Pool, Readiness, VersionedView, View};
 use coord_api::{Result, without_parameters};
 use std::path::Path;
 use std::sync::Arc;
+use uuid::Uuid;
 
 const JOINED_SINCE: &str = "The coordination service was set back to before this node joined its pool. Volumes go on as \
                             this node's files say, and nothing can be changed here: 'glusterd coordinator keep' on a node \
@@ -23,7 +26,10 @@ impl Takeover {
         has_rejoined: bool,
     ) -> Result<Option<Attempt>> {
         if is_new(versioned) {
-            let lost = self.against_beginning().await.or_else(|| self.unknown_there());
+            let mut lost = self.against_beginning().await.or_else(|| self.unknown_there());
+            if lost.is_none() {
+                lost = self.begun_in_other_service().await?;
+            }
             let Some(question) = lost else { return Ok(None) };
             let is_decided = self.decisions.made(&question).await == Some(Side::Files);
             return Ok((!is_decided).then_some(Attempt::Undecided(question)));
@@ -51,7 +57,7 @@ impl Takeover {
             why = self.lineage.missed(&self.store, versioned, &self.loaded.view).await?;
             why.take_if(|_| differences().is_empty());
         }
-        let Some(why) = why else { return Ok(None) };
+        let Some(why) = why else { return self.leave_if_detached(versioned).await };
         let differences = differences();
         let question = Question::Outdated { why, differences };
         let Some(side) = self.decisions.made(&question).await else {
@@ -181,6 +187,51 @@ impl Takeover {
                 self.lineage.url, noted.number
             ),
         })
+    }
+
+    /// A peer that changes the pool in a service which is not this node's, as when each node has a server of its own at `localhost`.
+    async fn begun_in_other_service(&self) -> Result<Option<Question>> {
+        if self.bootstrap.is_some() {
+            return Ok(None);
+        }
+        let (host, files) = (&self.lineage.host, &self.loaded.view);
+        for found in visits_of(host, &self.calling_end, files, |_| true).await {
+            // Each daemon writes its record before it is ready, so this service has one of a peer that uses it.
+            if found.has_begun() && self.store.place_of(found.peer.node).await?.is_none() {
+                let (name, url) = (found.peer.name, without_parameters(&self.lineage.url));
+                return Ok(Some(Question::Unknown {
+                    why: format!(
+                        "{name} keeps the pool in another coordination service than {url}, which knows nothing of it. All nodes \
+                         need the same service and the same path in it, and its servers have to form one cluster. 'keep files' \
+                         would make a second pool of the same volumes."
+                    ),
+                }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Copies and backups have no record of a node that was detached while it was off. It would take itself for a member of the moved
+    /// pool, in which nobody sees it.
+    async fn leave_if_detached(&self, versioned: &VersionedView) -> Result<Option<Attempt>> {
+        let (view, files) = (&versioned.view, &self.loaded);
+        let mut volumes = view.volumes.values().chain(view.snapshot_volumes());
+        let is_named = view.peers.contains_key(&view.me)
+            || volumes.any(|volume| volume.local_bricks(view.me).next().is_some());
+        let has_own_news = !files.changes.joined.is_empty() || !files.later_than(view).is_empty();
+        if self.bootstrap.is_some()
+            || files.view.others().next().is_none()
+            || is_named
+            || has_own_news
+            || !self.lineage.has_gone_on_whole(&self.store, versioned.pool).await?
+            || !self.store.has_come_by_itself().await?
+        {
+            return Ok(None);
+        }
+        tracing::warn!("the pool has moved or was restored, and does not have this node any more");
+        let (to, global) = (Pool(Uuid::new_v4()), of_released(view));
+        let leave = [Edit::Release { node: view.me, to, global }];
+        Ok(Some(self.commit(versioned.clone(), &leave).await.err().unwrap_or(Attempt::Again)))
     }
 
     /// Why the pool in which the service has this node is not the one that its files are of. A node that was moved, taken in

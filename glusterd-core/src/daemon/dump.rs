@@ -158,8 +158,8 @@ fn refuse_better_backup(path: &Path, records: &Records) -> anyhow::Result<()> {
     let is_later = |it: &Volume| versions.get(&it.id).is_some_and(|now| *now < it.version);
     if let Some((later, _)) = volumes(&saved).iter().find(|(it, _)| is_later(it)) {
         bail!(
-            "it has a later state of the volume {}, and stays. This node may have been away, or the service set back. \
-             --force overwrites the backup",
+            "it has a later state of the volume {}, and stays. This node may have been away, the service set back, or an \
+             earlier backup restored. --force overwrites the backup",
             later.name
         );
     }

@@ -23,7 +23,10 @@ impl Takeover {
                 self.add_unchanged(view, &mut changes);
             }
             changes
-        } else if has_rejoined || self.was_claimed().await? {
+        } else if has_rejoined
+            || self.has_left_for_other_pool(versioned)
+            || self.was_claimed().await?
+        {
             // Files of one pool that come together, whoever wrote them.
             let volumes = self.loaded.all_by_others();
             let joined = self.loaded.view.others().map(|peer| peer.id).collect();
@@ -37,6 +40,24 @@ impl Takeover {
         };
         changes.volumes.extend(self.missing(view));
         Ok(changes)
+    }
+
+    /// Whether the files are of a life outside of the former pool, and the service has the node apart from that pool as well.
+    fn has_left_for_other_pool(&self, versioned: &VersionedView) -> bool {
+        let changes = &self.loaded.changes;
+        changes.is_of_other_pool
+            && versioned.pool != self.identity.pool
+            && !changes.left.iter().any(|node| versioned.view.peers.contains_key(node))
+    }
+
+    /// Whether such a node is still in the former pool's built-in store, which is about to take it out. What it wrote there would be lost.
+    pub(super) async fn awaits_removal(&self, versioned: &VersionedView) -> Result<bool> {
+        match self.own_store.as_ref().filter(|_| self.has_left_for_other_pool(versioned)) {
+            Some(own) => {
+                Ok(own.members().await?.iter().any(|it| self.loaded.changes.left.contains(it)))
+            }
+            None => Ok(false),
+        }
     }
 
     /// What others have changed in the files since this daemon wrote them; and what only the files know. `is_anew`: the

@@ -113,6 +113,13 @@ impl Lineage {
         })
     }
 
+    /// Whether the pool was copied or restored since this node was there last, by a node that knew all that this one does.
+    pub async fn has_gone_on_whole(&self, store: &Store, pool: Pool) -> Result<bool> {
+        let Some(noted) = noted_change(&*self.host, pool).await else { return Ok(false) };
+        Ok(self.new_beginning(store, pool).await? == Some(NewBeginning::Records)
+            && !generation(&**store.coordinator(), pool).await?.was_restored_without(&noted))
+    }
+
     /// Makes what the service has, or what this node's files say, the latest configuration.
     pub async fn go_on(
         &self,
@@ -129,9 +136,16 @@ impl Lineage {
             next.accept(seen);
         }
         // Nothing says which changes a service lacks that was set back, left, or written in part. So nodes that know later ones
-        // than this node have to ask.
-        if there.outdated(self.noted).is_some() || self.is_set_back(store).await? {
-            next.note_restore(seen.unwrap_or_default());
+        // than this node have to ask; or, where a move is given up, later ones than the service has.
+        let is_set_back = self.is_set_back(store).await?;
+        if there.outdated(self.noted).is_some() || is_set_back {
+            let is_whole = there.moved_to.is_some() && !there.is_unfinished && !is_set_back;
+            let has_last = is_whole && side == Side::Service && self.noted == Some(there.is);
+            next.note_restore(if has_last {
+                versioned.last_change
+            } else {
+                seen.unwrap_or_default()
+            });
         }
         let mut edits = match side {
             Side::Files => as_files(versioned, files),

@@ -3,6 +3,7 @@
 //! What it stands on is handed in, so a whole pool can live in one process on a coordinator and
 //! machines in memory. Nothing here may open a socket or look at the environment.
 
+use super::backends::hosts_with_part;
 use super::decision::Decisions;
 use super::first_use::FirstUse;
 use super::launch::supervisor;
@@ -227,6 +228,7 @@ impl DaemonParts {
             own_store: own_store.clone(),
             converger: self.converger.clone(),
             bind_address: self.local.bind_address.clone(),
+            calling_end: calling_end.clone(),
         }
     }
 
@@ -339,6 +341,7 @@ fn site(settings: &Settings, built_in_store: bool) -> NodeInfo {
         address_family: settings.address_family.map(|family| family.name().to_owned()),
         base_port: settings.base_port,
         built_in_store,
+        service_hosts: hosts_with_part(settings.coordinator.url.as_str()),
     }
 }
 

@@ -13,7 +13,7 @@ use super::lineage::{Lineage, noted_change};
 use super::restored_snapshots::without_restored;
 use super::unversioned::FoundAtStart;
 use crate::boot::Side;
-use crate::membership::{BeginOrder, Identity, OwnStore, PoolBootstrap, is_free};
+use crate::membership::{BeginOrder, CallingEnd, Identity, OwnStore, PoolBootstrap, is_free};
 use crate::mirror::{Changed, Changes, Loaded};
 use crate::model::Peer;
 use crate::ops::{CATCH_UP_TIME, Converger};
@@ -46,6 +46,7 @@ pub(super) struct Takeover {
     pub own_store: Option<Arc<dyn OwnStore>>,
     pub converger: Arc<Converger>,
     pub bind_address: Option<String>,
+    pub calling_end: CallingEnd,
 }
 
 /// What came of an attempt.
@@ -142,10 +143,18 @@ impl Takeover {
 
     async fn attempt(&self, searching: &Notify, earlier: &mut EarlierAttempts) -> Result<Attempt> {
         let Some(mut versioned) = self.versioned_view().await else { return Ok(Attempt::Again) };
-        if self.own_store.as_ref().is_some_and(|own| own.was_removed()) {
-            // The files are of the pool that it was taken out of.
-            self.converger.forget_known();
-            return Ok(Attempt::Done);
+        if let Some(own) = self.own_store.as_ref().filter(|own| own.was_removed()) {
+            if !self.loaded.changes.is_of_other_pool {
+                // The files are of the pool that it was taken out of.
+                self.converger.forget_known();
+                return Ok(Attempt::Done);
+            }
+            // Its store is empty now, and the files are taken over as at a first start.
+            own.forget_removal()?;
+            return Ok(Attempt::Again);
+        }
+        if self.awaits_removal(&versioned).await? {
+            return Ok(Attempt::Again);
         }
         // Another daemon has taken a node into a pool that was alone and empty here.
         let was_taken_in = is_free(&versioned.view) && !self.loaded.changes.joined.is_empty();
@@ -300,14 +309,22 @@ impl Takeover {
         let coordinator = self.store.coordinator();
         let op_version = self.identity.op_version.filter(|_| versioned.pool == self.identity.pool);
         let Loaded { view: files, beside, backups, rejected, .. } = &self.loaded;
-        let mut comparison =
-            Comparison { coordinator, versioned, files, beside, backups, rejected, decided: None };
+        let has_lost_peers = !changes.left.is_empty();
+        let mut comparison = Comparison {
+            coordinator,
+            versioned,
+            files,
+            beside,
+            backups,
+            rejected,
+            has_lost_peers,
+            decided: None,
+        };
         // Another pool may have taken in a node that was detached.
         let claims = match changes.is_detached {
             true => Claims::default(),
             false => self.joined(versioned, &changes.joined).await?,
         };
-        edits.extend(claims.edits);
         let mut found = comparison.compare(changes, op_version).await?;
         found.undecided.extend(claims.undecided);
         if !found.undecided.is_empty() {
@@ -316,6 +333,14 @@ impl Takeover {
             if comparison.decided.is_some() {
                 found = comparison.compare(changes, op_version).await?;
             }
+        }
+        // The other peers and volumes of such files may be of another pool as well.
+        let is_of_other_pool = self.loaded.changes.is_of_other_pool;
+        if (has_lost_peers || is_of_other_pool) && !found.undecided.is_empty() {
+            return Ok((Vec::new(), found.undecided));
+        }
+        if !(is_of_other_pool && comparison.decided == Some(Side::Service)) {
+            edits.extend(claims.edits);
         }
         if comparison.decided == Some(Side::Files) {
             edits.extend(claims.forced);

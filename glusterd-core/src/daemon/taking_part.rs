@@ -2,11 +2,11 @@
 
 use super::parts::DaemonParts;
 use crate::health::{ClientCounter, ReportSource, RollbackWatch, keep_registered};
-use crate::membership::{self, Announcement};
-use crate::ops::hold_beside_other_stores;
+use crate::membership::{self, Announcement, PartitionWatch};
+use crate::ops::{brick_ports, hold_beside_other_stores};
 use crate::tasks::{
-    close_former_snapshots, keep_services, keep_signers, keep_task_counts, lead_upkeep,
-    prefer_connectors, start_late_bricks, tend_sessions,
+    close_former_snapshots, keep_own_vote, keep_services, keep_signers, keep_task_counts,
+    lead_upkeep, prefer_connectors, start_late_bricks, tend_sessions,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +30,12 @@ impl DaemonParts {
             tokio::spawn(membership::follow_names(self.store.clone(), own.clone(), host.clone()));
             let (store, here) = (self.store.clone(), self.local.calling_end.clone());
             tokio::spawn(membership::look_for_others(store, own.clone(), host.clone(), here));
+        } else {
+            let (store, host, members) = (self.store.clone(), host.clone(), self.members.clone());
+            let brick_ports = brick_ports(store.clone(), self.mailbox.clone());
+            tokio::spawn(PartitionWatch { store, host, members, brick_ports }.run());
         }
+        tokio::spawn(keep_own_vote(self.store.clone()));
         tokio::spawn(hold_beside_other_stores(self.local.clone()));
         tokio::spawn(self.sampler.clone().run());
         tokio::spawn(tend_sessions(self.local.clone(), self.health.clone()));

@@ -39,6 +39,8 @@ const NOT_HERE: &str = "This argument will stop the hooks script";
 
 /// Stands among the arguments of a command's hooks for the one that each node fills in for itself.
 pub const NODE_ARGUMENT: &str = "is_originator";
+/// Begins the last argument of some events. Each node puts its own working directory there.
+pub const WORKDIR_ARGUMENT: &str = "--gd-workdir=";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
@@ -65,8 +67,11 @@ pub struct HookRun {
 
 impl HookRun {
     /// With [`NODE_ARGUMENT`] filled in: whether the command was given here, and the node's name in the
-    /// pool.
-    pub fn on_node(mut self, is_originator: bool, name: &str) -> HookRun {
+    /// pool. `work` is its working directory, in which scripts look up the volume's options.
+    pub fn on_node(mut self, is_originator: bool, name: &str, work: &str) -> HookRun {
+        if let Some(last) = self.args.last_mut().filter(|it| it.starts_with(WORKDIR_ARGUMENT)) {
+            *last = format!("{WORKDIR_ARGUMENT}{work}");
+        }
         if self.event == GSYNC_CREATE && !is_originator {
             self.args.truncate(1);
             self.args.push(NOT_HERE.to_owned());
@@ -184,10 +189,12 @@ mod tests {
 
     #[test]
     fn each_node_says_which_it_is() {
-        let args = ["--volname=all", NODE_ARGUMENT].map(str::to_owned).to_vec();
-        let run = HookRun { event: "set", phase: Phase::Post, args };
-        let filled = run.on_node(true, "n1");
-        assert_eq!(filled.args, ["--volname=all", "is_originator=1,local_node_hostname=n1"]);
+        let args = ["--volname=all", NODE_ARGUMENT, "--gd-workdir=/other"].map(str::to_owned);
+        let run = HookRun { event: "set", phase: Phase::Post, args: args.to_vec() };
+        assert_eq!(
+            run.on_node(true, "n1", "/own").args,
+            ["--volname=all", "is_originator=1,local_node_hostname=n1", "--gd-workdir=/own"]
+        );
     }
 
     #[test]

@@ -66,7 +66,8 @@ pub use fs::BrickFs;
 pub use fs_detail::FsDetail;
 pub use heal_index::FragmentVersions;
 pub use hooks::{
-    EVENTS as HOOK_EVENTS, GSYNC_CREATE, HookQueue, HookRun, NODE_ARGUMENT, Phase, has_scripts,
+    EVENTS as HOOK_EVENTS, GSYNC_CREATE, HookQueue, HookRun, NODE_ARGUMENT, Phase,
+    WORKDIR_ARGUMENT, has_scripts,
 };
 pub use loaded_files::LoadedFiles;
 pub use lost_pid_files::{restore_pid_file, restore_pid_files};

@@ -115,17 +115,11 @@ pub async fn has_user_translator(host: &dyn Host, name: &str) -> bool {
     has_library(host, "xlator/user", name).await
 }
 
-/// `kind`: a folder below that of a version.
+/// `kind`: a folder below that of the installed version. Programs load nothing that a site has left in a former version's folder.
 async fn has_library(host: &dyn Host, kind: &str, name: &str) -> bool {
-    let names = |folder: String| async move { host.list(&folder).await.unwrap_or_default() };
-    for folder in version_folders(&names).await {
-        for version in names(folder.clone()).await {
-            if names(format!("{folder}/{version}/{kind}")).await.contains(&format!("{name}.so")) {
-                return true;
-            }
-        }
-    }
-    false
+    let Some((_, folder)) = newest_of(host).await else { return false };
+    let names = host.list(&format!("{folder}/{kind}")).await.unwrap_or_default();
+    names.contains(&format!("{name}.so"))
 }
 
 /// Where there may be a folder for each version.

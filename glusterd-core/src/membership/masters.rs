@@ -46,6 +46,13 @@ pub fn without(view: &View, node: NodeId) -> Option<Global> {
     Some(global)
 }
 
+/// The settings with which a node that leaves the pool goes on alone: the pool's, without what names other members.
+pub fn of_released(view: &View) -> Global {
+    let mut global = Global { detached: Default::default(), ..Global::clone(&view.global) };
+    global.options.remove(MASTERS);
+    global
+}
+
 /// Runs for ever.
 pub async fn keep_masters(store: Arc<Store>, own: Arc<dyn OwnStore>) {
     let mut views = store.subscribe();

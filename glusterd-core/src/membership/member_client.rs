@@ -18,7 +18,8 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
-const FORMER: &str =
+/// Why a daemon has not answered that does not know such questions. Stock's is one of them.
+pub const ANSWERS_NO_MEMBER: &str =
     "it runs a former build of glusterd, which answers only by the coordination service";
 
 /// Why a member has not answered.
@@ -65,7 +66,7 @@ impl PeerPort {
         match RemoteDaemon::connect_to(address, me, here).await {
             Ok(Some(found)) if found.node() == Some(peer) => Ok(found),
             Ok(Some(_)) => Err(Unanswered::Failed(format!("another node is at {name}"))),
-            Ok(None) => Err(Unanswered::Failed(FORMER.to_owned())),
+            Ok(None) => Err(Unanswered::Failed(ANSWERS_NO_MEMBER.to_owned())),
             Err(error) => Err(Unanswered::Failed(cause(&error))),
         }
     }
@@ -102,7 +103,7 @@ impl MemberClient for PeerPort {
             request,
         };
         let answer = found.ask(&asked, left).await.map_err(|error| match error {
-            CallError::Refused(_) => Unanswered::Failed(FORMER.to_owned()),
+            CallError::Refused(_) => Unanswered::Failed(ANSWERS_NO_MEMBER.to_owned()),
             _ => Unanswered::Failed(error.to_string()),
         })?;
         match TextRsp::from_bytes(&answer) {

@@ -126,7 +126,7 @@ async fn count(
     let has_quorum = view.is_server_quorum(&up);
     let has_lasted = counted.lacks_quorum_for(has_quorum, Instant::now()) >= silence;
     let are_certain = has_quorum || (has_lasted && !view.is_server_quorum(&perhaps));
-    store.count(ReachablePeers { up, are_certain, are_all, missed: BTreeSet::new() });
+    store.count(ReachablePeers { up, are_certain, are_all, ..ReachablePeers::default() });
 }
 
 /// Tries the members that were out of reach until each answers; never completes. If this node was the one that was cut off,

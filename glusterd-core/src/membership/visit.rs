@@ -43,6 +43,13 @@ pub struct Visited {
     pub has_moved: bool,
 }
 
+impl Visited {
+    /// Whether the peer has a pool that it can change, by whichever service.
+    pub fn has_begun(&self) -> bool {
+        self.has_moved || self.peer.presence == Presence::Begun
+    }
+}
+
 /// All peers of `view`, in the order of their uuids.
 pub async fn visits(host: &Arc<dyn Host>, here: &CallingEnd, view: &View) -> Vec<Visited> {
     let (peers, here) = (Vec::from_iter(view.others().cloned()), &here.known_as_in(view));

@@ -123,6 +123,8 @@ pub struct Changes {
     pub left: Vec<NodeId>,
     /// They name none of those that they named, and have none of the volumes.
     pub is_detached: bool,
+    /// They have lost peers and all of the volumes, and have other peers or volumes: the node has begun a life outside of the pool.
+    pub is_of_other_pool: bool,
 }
 
 /// Of the volume's `info` as this daemon writes it.
@@ -264,9 +266,15 @@ impl Note {
         let is_detached = !self.peers.is_empty() && left.len() == self.peers.len() && !has_own;
         // A daemon that kept no states kept no peers.
         let joined = found.peers.difference(&self.peers).filter(|_| self.options.is_some());
-        let joined = joined.copied().collect();
+        let joined = Vec::from_iter(joined.copied());
+        let has_others = !joined.is_empty() || !found.volumes.is_empty();
+        let is_former = |(name, now): (&VolumeName, &FileState)| {
+            self.own.contains(name) && self.volumes.get(name).is_none_or(|it| it.state.id == now.id)
+        };
+        let is_of_other_pool =
+            !left.is_empty() && has_others && !found.volumes.iter().any(is_former);
         let snapshots = self.changed_snapshots(found);
-        Changes { volumes, options, snapshots, joined, left, is_detached }
+        Changes { volumes, options, snapshots, joined, left, is_detached, is_of_other_pool }
     }
 
     /// Whether another daemon has deleted volumes: stock's removes the folder `trash` then. A folder of

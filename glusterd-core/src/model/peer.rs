@@ -105,6 +105,9 @@ pub struct Global {
     /// stock's daemon forgets a rejection when it meets this daemon.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub rejected: BTreeSet<NodeId>,
+    /// Members that stock's daemon has detached, and that have not taken part in the pool since.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub detached: BTreeSet<NodeId>,
 }
 
 /// A change of every volume of the pool in one record, however many volumes there are: whoever
@@ -144,6 +147,7 @@ impl Default for Global {
             swept: 0,
             sweeps: Vec::new(),
             rejected: BTreeSet::new(),
+            detached: BTreeSet::new(),
         }
     }
 }

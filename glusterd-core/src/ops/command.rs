@@ -30,6 +30,8 @@ pub struct NodeInfo {
     pub base_port: u16,
     /// Whether the nodes keep the coordination service themselves.
     pub built_in_store: bool,
+    /// The hosts whose daemons run another coordination service, as its URL names them: those with the bricks of `gfapi://`.
+    pub service_hosts: Vec<String>,
 }
 
 /// Carries requests to nodes: the pool does, and scripts in tests.

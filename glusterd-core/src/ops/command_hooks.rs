@@ -2,7 +2,7 @@
 //!
 //! Facts: glusterd-hooks.c:150-340 (v10.3).
 
-use crate::host::GSYNC_CREATE;
+use crate::host::{GSYNC_CREATE, WORKDIR_ARGUMENT};
 use crate::model::VolumeName;
 use std::path::Path;
 
@@ -20,7 +20,7 @@ fn arguments(volume: &str, more: impl IntoIterator<Item = String>) -> Vec<String
 }
 
 fn workdir(path: &Path) -> String {
-    format!("--gd-workdir={}", path.display())
+    format!("{WORKDIR_ARGUMENT}{}", path.display())
 }
 
 fn yes_no(flag: bool) -> &'static str {

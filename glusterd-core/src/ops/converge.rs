@@ -9,9 +9,10 @@ use super::held::{HELD_MAX, Held, joined};
 use super::kept::{CATCH_UP_TIME, KeptVolumes};
 use super::progress::NodeProgress;
 use super::removed_bricks::RemovedBricks;
+use crate::membership::is_free;
 use crate::mirror::{Mirror, Observed, Report};
 use crate::model::{Brick, Volume, VolumeName};
-use crate::store::{Freshness, Store, View};
+use crate::store::{Freshness, Store, VersionedView, View};
 use crate::supervise::{SNAPD, Supervisor};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -157,9 +158,19 @@ impl Converger {
         let mut last = first.clone();
         let mut written = first;
         let mut started = false;
-        let mut damaged = BTreeSet::new();
+        let (mut damaged, mut shared_pool) = (BTreeSet::new(), None);
         loop {
-            let view = views.borrow_and_update().view.clone();
+            let VersionedView { view, pool, .. } = views.borrow_and_update().clone();
+            if view.freshness == Freshness::Current {
+                // A node that was cut off hears of its detach before the changes that have taken its bricks away, and those never come.
+                let has_left = shared_pool.is_some_and(|former| former != pool)
+                    && is_free(&view)
+                    && view.peers.is_empty();
+                if has_left && self.store.own_store_id().is_none() {
+                    self.known.lock().forget_followed();
+                }
+                shared_pool = view.others().next().map(|_| pool);
+            }
             let view = self.to_act_on(&view);
             let changed = match (&last, started) {
                 (Some(old), true) => &changed_volumes(old, &view) | &damaged,

@@ -45,6 +45,11 @@ impl KeptVolumes {
         self.snapshots = view.snapshots.clone();
     }
 
+    /// The node has left the pool. Volumes that it has kept against that pool's word are its own, and stay.
+    pub fn forget_followed(&mut self) {
+        Arc::make_mut(&mut self.volumes).retain(|name, _| self.kept.contains_key(name));
+    }
+
     /// The view to act on, and the volumes that are kept from now on.
     pub fn take_in(&mut self, now: &Arc<View>, at: Instant) -> (Arc<View>, Vec<VolumeName>) {
         let kept = self.judged(now, at);

@@ -6,6 +6,7 @@
 mod after_commit;
 mod behind;
 mod brick_lock;
+mod brick_ports;
 mod changed;
 mod clients;
 mod command;
@@ -76,6 +77,7 @@ mod snapshot_work;
 mod speed;
 mod unowned;
 
+pub use brick_ports::brick_ports;
 pub use clients::{Clients, ConnectedClient, MountConnections};
 pub use command::*;
 pub use command_hooks::CommandHooks;

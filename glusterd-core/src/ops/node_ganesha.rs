@@ -18,6 +18,8 @@ const SHARED: &str = "/var/run/gluster/shared_storage/nfs-ganesha";
 /// In that folder; they outlive the cluster.
 const HA_CONF: &str = "ganesha-ha.conf";
 const CONF: &str = "ganesha.conf";
+/// [`HA_SCRIPT`] makes it a link to [`CONF`] on the nodes of the cluster.
+const LINKED_CONF: &str = "/etc/ganesha/ganesha.conf";
 const KEPT: [&str; 2] = [CONF, HA_CONF];
 const CONF_BYTES_MAX: u64 = 1 << 20;
 /// Works on all nodes of the cluster, one after the other.
@@ -166,6 +168,15 @@ impl LocalNode {
             }
             text => text.unwrap_or_default(),
         };
+        // The link tells the cluster's servers from others, which the node may run as well.
+        let is_linked = async || {
+            self.host.link_of_root(LINKED_CONF).await.is_ok_and(|to| to.starts_with(SHARED))
+        };
+        if text.is_empty() && is_linked().await && self.service_is("status").await {
+            return Err(Refusal::staged(format!(
+                "NFS-Ganesha runs, and {file} is missing or empty. Mount the shared storage there."
+            )));
+        }
         Ok(self.locate(&cluster_nodes(&text)).await.iter().any(|host| host.is_me))
     }
 

@@ -103,6 +103,6 @@ impl LocalNode {
     ) -> Option<HookRun> {
         let event = HOOK_EVENTS.iter().find(|known| **known == event)?;
         let run = HookRun { event, phase, args: args.to_vec() };
-        Some(run.on_node(is_own, self.store.view().own_name()))
+        Some(run.on_node(is_own, self.store.view().own_name(), &self.host.dirs().work))
     }
 }

@@ -1,9 +1,12 @@
 //! Whether this node has what a volume's options name: a node's part of `cli/brick_needs.rs`.
 
 use super::node::LocalNode;
-use super::request::{CheckEncryption, MakeChangelogFolder};
-use crate::host::{Command, Exit, Host, certificate_folder, reason, revocation_periods};
+use super::request::{CheckEncryption, CheckRelease, MakeChangelogFolder};
+use crate::host::{
+    Command, Exit, Host, certificate_folder, has_user_translator, reason, revocation_periods,
+};
 use crate::model::Refusal;
+use crate::options::COMPRESSION;
 use std::time::Duration;
 
 const OPENSSL: &str = "/usr/bin/openssl";
@@ -17,6 +20,26 @@ impl LocalNode {
         checked.map_err(|why| {
             Refusal::staged(format!("{} could not encrypt: {why}", self.store.view().own_name()))
         })
+    }
+
+    pub(super) async fn check_release(&self, asked: &CheckRelease) -> Result<(), Refusal> {
+        let (view, volume) = (self.store.view(), &asked.volume);
+        let node = view.own_name();
+        if asked.is_compressed && view.release.corrupts_compressed_writes() {
+            return Err(Refusal::staged(format!(
+                "With {COMPRESSION} the release of GlusterFS on {node} corrupts files that are written. First, while the volume is \
+                 stopped: gluster volume reset {volume} {COMPRESSION}"
+            )));
+        }
+        for name in &asked.translators {
+            if !has_user_translator(&*self.host, name).await {
+                return Err(Refusal::staged(format!(
+                    "Bricks on {node} could not start: xlator/user/{name}.so is missing among the libraries of the installed \
+                     GlusterFS. Install it there, or: gluster volume reset {volume} user.xlator.{name}"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// A brick does not start without these folders, also if it keeps no changelog.

@@ -277,6 +277,14 @@ impl LocalNode {
         coordinator.txn(txn).await.map(drop)
     }
 
+    pub(super) async fn find_other_pool(&self, node: NodeId) -> Result<Option<String>, Refusal> {
+        let place = self.store.place_of(node).await.map_err(|error| {
+            let why = membership::cause(&error);
+            Refusal::staged(format!("The coordination service cannot be read: {why}"))
+        })?;
+        Ok(place.filter(|(pool, _)| *pool != self.store.pool()).map(|(pool, _)| pool.0.to_string()))
+    }
+
     /// On a shared service: whether a daemon found there has a uuid that another machine runs with.
     async fn is_copy(&self, name: &str, found: &[FoundDaemon], at: &[IpAddr]) -> Option<String> {
         let view = self.store.view();

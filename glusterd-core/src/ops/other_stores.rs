@@ -1,6 +1,6 @@
 //! Members that have been in this node's built-in store, and take changes in another one of the same pool: a backup was restored
 //! on two nodes, or both were forced to go on. Nothing says which one counts, so neither is changed. Beside members that have
-//! begun the pool anew under another id, only a minority holds still. Members that have a session in another copy of etcd or
+//! begun the pool anew under another id, only a minority holds still. Members that have a session in another etcd or
 //! ZooKeeper are found in the same way.
 
 use super::node::LocalNode;
@@ -50,9 +50,11 @@ impl LocalNode {
     }
 
     /// The id of the service in which a member has a session, if it has none in this node's. A copy has the id of its original.
+    /// In a service with another id the member may have begun the pool under another id too.
     async fn other_service_of(&self, node: NodeId) -> Option<Uuid> {
         let facts = self.facts_of(node, Instant::now() + ANSWER_TIMEOUT).await?;
-        let is_apart = facts.pool_with_session? == self.pool_with_session().await?
+        let is_same_pool = facts.pool_with_session? == self.pool_with_session().await?;
+        let is_apart = (is_same_pool || facts.cluster != Some(self.cluster()))
             && !self.store.has_session(node, READ_TIMEOUT).await?;
         facts.cluster.filter(|_| is_apart)
     }
@@ -137,7 +139,7 @@ fn two_built_in_stores(names: &str) -> String {
 fn two_services(names: &str) -> String {
     format!(
         "The pool is kept in two coordination services, this node's and that of {names}, as after a move with the former server still \
-         running. Volumes go on as this node knows them, and nothing can be changed here. Stop the servers that are not to count. On the \
+         running, or with servers that do not form one cluster. Volumes go on as this node knows them, and nothing can be changed here. Stop the servers that are not to count. On the \
          nodes that have used them, see that '[coordinator] url' leads to the others, and restart glusterd. Where both were changed, \
          'glusterd coordinator keep' then shows the differences, and decides."
     )

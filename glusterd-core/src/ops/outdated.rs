@@ -2,8 +2,9 @@
 
 use super::node::LocalNode;
 use super::request::FindNewerVolumes;
+use crate::membership::ANSWERS_NO_MEMBER;
 use crate::model::{NodeId, Peer, Refusal, Volume, daemon_port};
-use crate::store::{Freshness, Readiness, View};
+use crate::store::{Freshness, Readiness, StockVolume, View};
 use crate::supervise::{MemberVolumes, VolumeBricks};
 use coord_api::Health;
 use futures_util::future::join_all;
@@ -100,7 +101,13 @@ impl LocalNode {
         let ask = async |peer: &Peer| {
             let volumes = match follows && !self.may_have_left(peer.id).await {
                 true => Vec::new(),
-                false => self.ask_directly(peer.id, &request, until).await.read().ok()?,
+                false => match self.ask_directly(peer.id, &request, until).await.read() {
+                    Ok(volumes) => volumes,
+                    Err(error) if error.text().ends_with(ANSWERS_NO_MEMBER) => {
+                        self.told_by_stock(view, peer).await?
+                    }
+                    Err(_) => return None,
+                },
             };
             Some((peer.id, MemberVolumes { name: peer.hostnames.first()?.clone(), volumes }))
         };
@@ -114,6 +121,25 @@ impl LocalNode {
             }
         });
         join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// The later volumes of a member that runs stock's daemon, which answers no question and tells what it has when it connects. It
+    /// tries that every three seconds, so this waits until the caller gives up. Users of a member can say the same, so it is
+    /// only for a member at whose port this daemon does not answer.
+    async fn told_by_stock(&self, view: &View, peer: &Peer) -> Option<Vec<VolumeBricks>> {
+        let mut members = self.store.stock_members.volumes();
+        let told = members.wait_for(|told| told.contains_key(&peer.id)).await.ok()?;
+        let later = told[&peer.id].volumes.iter().filter(|there| {
+            let mut here = view.volumes.values();
+            !there.bricks.is_empty()
+                && here.any(|it| it.id == there.id && it.version < there.version)
+        });
+        let bricks = |it: &StockVolume| VolumeBricks {
+            id: it.id.0,
+            version: it.version,
+            bricks: it.bricks.clone(),
+        };
+        Some(later.map(bricks).collect())
     }
 
     /// Says so within [`ANSWER_TIMEOUT`]. It begins with a pause, so that members that answer at once get no second connection.

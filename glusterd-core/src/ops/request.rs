@@ -75,6 +75,8 @@ requests! {{
     FindPeer: FindPeer { host: String, } -> PeerCandidate;
     /// To which member does that name lead from there? By its uuid.
     FindMember: FindMember { host: String, } -> String;
+    /// The id of the pool in which the coordination service has that peer, if it is another one than this node's.
+    FindOtherPool: FindOtherPool { node: Uuid, } -> Option<String>;
     /// Wait for a new member to show itself, but not for long.
     AwaitPeer: AwaitPeer { node: Uuid, } -> ();
     /// Wait for a former member to leave the built-in store, or take it out.
@@ -185,6 +187,13 @@ requests! {{
         ciphers: Option<String>,
         revoked: Option<String>,
     } -> ();
+    /// Whether the installed GlusterFS could run bricks of the volume.
+    CheckRelease: CheckRelease {
+        volume: String,
+        /// The names of the site's own translators.
+        translators: Vec<String>,
+        is_compressed: bool,
+    } -> ();
     /// Make the folder for changelogs, as a brick does at its start.
     MakeChangelogFolder: MakeChangelogFolder { path: String, } -> ();
     /// One step of what volumes or the pool have to do with NFS-Ganesha.
@@ -291,7 +300,7 @@ requests! {{
     /// The id of a volume of another site.
     FindRemoteVolume: FindRemoteVolume { host: String, volume: String, } -> String;
     /// Why do files not arrive there by rsync, if so?
-    ProbeSync: ProbeSync { user: String, host: String, port: u32, } -> Option<String>;
+    ProbeSync: ProbeSync { user: String, host: String, port: u32, volume: String, } -> Option<String>;
     /// Does the installed release know such a setting of sessions?
     CheckSetting: CheckSessionSetting { name: String, value: Option<String>, } -> SettingCheck;
     /// Forget how far that session of the volume has come.

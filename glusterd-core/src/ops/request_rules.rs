@@ -13,6 +13,7 @@ impl NodeRequest {
             NodeRequest::WriteState(_)
             | NodeRequest::ChangeIdentity(_)
             | NodeRequest::FindPeer(_)
+            | NodeRequest::FindOtherPool(_)
             | NodeRequest::AwaitPeer(_)
             | NodeRequest::AwaitGone(_)
             | NodeRequest::AwaitClients

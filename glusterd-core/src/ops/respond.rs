@@ -35,7 +35,7 @@ impl LocalNode {
     }
 
     async fn probe_sync(&self, asked: &ProbeSync) -> Option<String> {
-        self.supervisor.why_not_rsync(&asked.user, &asked.host, asked.port).await
+        self.supervisor.why_not_rsync(&asked.user, &asked.host, asked.port, &asked.volume).await
     }
 
     async fn respond(&self, request: &NodeRequest, until: Instant) -> NodeResponse {
@@ -63,6 +63,9 @@ impl LocalNode {
             NodeRequest::ContactPort(r) => response(r, Ok(self.if_accepted(&r.host, r.port).await)),
             NodeRequest::Contact(r) => response(r, Ok(self.if_up(&r.host).await)),
             NodeRequest::FindPeer(r) => response(r, self.find_peer(&r.host).await),
+            NodeRequest::FindOtherPool(r) => {
+                response(r, self.find_other_pool(NodeId(r.node)).await)
+            }
             NodeRequest::AwaitPeer(r) => done(self.await_peer(NodeId(r.node), until)).await,
             NodeRequest::AwaitGone(r) => response(r, self.await_gone(r, until).await),
             // Data and bricks that move.
@@ -107,6 +110,7 @@ impl LocalNode {
             }
             NodeRequest::MakeChangelogFolder(r) => response(r, self.make_changelog_folder(r).await),
             NodeRequest::CheckEncryption(r) => response(r, self.check_encryption(r).await),
+            NodeRequest::CheckRelease(r) => response(r, self.check_release(r).await),
             NodeRequest::Ganesha(r) => response(r, self.step_ganesha(&r.step).await),
             NodeRequest::ReadShared(r) => response(r, self.read_shared(&r.source).await),
             NodeRequest::WriteShared(r) => response(r, self.write_shared(r).await),

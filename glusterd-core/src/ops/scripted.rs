@@ -75,6 +75,7 @@ impl NodeInfo {
             address_family: None,
             base_port: 49152,
             built_in_store: true,
+            service_hosts: Vec::new(),
         }
     }
 }

@@ -47,6 +47,7 @@ pub(super) fn bounded(request: &NodeRequest, until: Instant) -> Instant {
         | NodeRequest::FindRebalance(_)
         | NodeRequest::FindRebalancing(_)
         | NodeRequest::CheckEncryption(_)
+        | NodeRequest::CheckRelease(_)
         | NodeRequest::MakeChangelogFolder(_)
         | NodeRequest::Locate(_) => LOOK_PART,
         _ => return until,

@@ -4,7 +4,7 @@
 //! the view each time, so nothing has to be remembered.
 
 use super::commands::{Commands, GivenCommand};
-use crate::cli::REFUSES_ROOT_DEVICE;
+use crate::cli::{REFUSES_ROOT_DEVICE, why_service_needs};
 use crate::health::{Finding, PoolHealth};
 use crate::model::{Brick, Kind, Layout, NodeId, Refusal, SHARED_STORAGE, Volume, VolumeSnapshot};
 use crate::store::View;
@@ -84,7 +84,9 @@ impl Commands {
         ReplaceFlags { yes, force }: ReplaceFlags,
     ) -> Result<NodeReplacement, Refusal> {
         let view = self.engine.store().view();
-        let ReplacementPlan { mut steps, obstacle } = plan(&view, old, new)?;
+        let needed =
+            member(&view, old).and_then(|it| why_service_needs(&view, self.engine.node_info(), it));
+        let ReplacementPlan { mut steps, obstacle } = plan(&view, old, new, needed)?;
         refuse_other_network(&view, old, new).await?;
         // A name that is mistyped must not pass for that of a node that has been replaced: the node would be switched off next.
         if member(&view, old).is_none() && !was_detached(&self.history(None).await?, old) {
@@ -147,8 +149,13 @@ fn was_detached(history: &[HistoryEntry], name: &str) -> bool {
     })
 }
 
-/// Pure. No steps are left when the old node is gone.
-fn plan(view: &View, old: &str, new: &str) -> Result<ReplacementPlan, Refusal> {
+/// Pure. No steps are left when the old node is gone. `needed`: why the coordination service needs it.
+fn plan(
+    view: &View,
+    old: &str,
+    new: &str,
+    needed: Option<String>,
+) -> Result<ReplacementPlan, Refusal> {
     let no = |text: String| Err(Refusal::staged(text));
 
     if let Some(name) = [old, new].into_iter().find(|name| view.peers_called(name).count() > 1) {
@@ -177,7 +184,7 @@ fn plan(view: &View, old: &str, new: &str) -> Result<ReplacementPlan, Refusal> {
             steps.push(replaced(volume.name.as_str(), brick, new));
         }
     }
-    let obstacle = obstacle(view, old, from);
+    let obstacle = obstacle(view, old, from).or(needed);
     steps.extend(obstacle.is_none().then(|| GivenCommand::detaching(old, true)));
     Ok(ReplacementPlan { steps, obstacle })
 }
@@ -309,7 +316,7 @@ mod tests {
         copied.bricks[1].host = "other".to_owned();
         copied.layout = layout.unwrap_or(copied.layout);
         let view = with_other(view(vec![copied]));
-        match (plan(&view, old, new), want) {
+        match (plan(&view, old, new, None), want) {
             (Ok(plan), Ok(want)) => {
                 assert_eq!(plan.steps.iter().map(|step| &*step.words).collect::<Vec<_>>(), want);
             }
@@ -356,10 +363,10 @@ mod tests {
         let (id, hostnames) = (view.me, vec!["h".to_owned()]);
         Arc::make_mut(&mut view.peers)
             .insert(id, Peer { id, hostnames, state: PeerState::Befriended });
-        assert!(plan(&view, "other", "h").unwrap_err().text.contains("of the same set"));
+        assert!(plan(&view, "other", "h", None).unwrap_err().text.contains("of the same set"));
         copied.thin_arbiter = Some(ThinArbiter { host: "other".into(), path: "/t".into() });
         Arc::make_mut(&mut view.volumes).insert(copied.name.clone(), Arc::new(copied));
-        let plan = plan(&view, "other", "new").unwrap();
+        let plan = plan(&view, "other", "new", None).unwrap();
         assert!(plan.obstacle.unwrap().starts_with("The thin arbiter of v"));
     }
 
@@ -369,7 +376,7 @@ mod tests {
         let id = NodeId(uuid::Uuid::from_u128(3));
         let twin = Peer { id, hostnames: vec!["other".to_owned()], state: PeerState::Befriended };
         Arc::make_mut(&mut view.peers).insert(id, twin);
-        assert!(plan(&view, "other", "new").unwrap_err().text.starts_with("Several members"));
+        assert!(plan(&view, "other", "new", None).unwrap_err().text.starts_with("Several members"));
     }
 
     /// Snapshots are of no use on a dead node, but files are to have all their copies again.
@@ -390,7 +397,7 @@ mod tests {
             volume,
         };
         Arc::make_mut(&mut view.snapshots).insert(name, Arc::new(snapshot));
-        let plan = plan(&view, "other", "new").unwrap();
+        let plan = plan(&view, "other", "new", None).unwrap();
         let words: Vec<&str> = plan.steps.iter().map(|step| &*step.words).collect();
         let replace = "volume replace-brick v other:/b new:/b commit force";
         assert_eq!(words, ["peer probe new", replace]);
@@ -401,7 +408,7 @@ mod tests {
     fn a_stopped_volume_is_named_before_the_first_step() {
         let mut stopped = volume("v", &["/a", "/b"]);
         (stopped.bricks[1].node, stopped.status) = (OTHER, crate::model::Status::Stopped);
-        let no = plan(&with_other(view(vec![stopped])), "other", "new").unwrap_err();
+        let no = plan(&with_other(view(vec![stopped])), "other", "new", None).unwrap_err();
         assert!(no.text.ends_with("'gluster volume start v force'"), "{no:?}");
     }
 

@@ -210,6 +210,12 @@ impl MirrorSpecs {
         volgen::graph(volume, *spec, &facts).ok().map(|graph| graph.text())
     }
 
+    /// A node that has gone back from release 11 has its files until it follows the pool again. A brick of 10 does not start with them.
+    fn is_of_later_release(&self, text: &[u8]) -> bool {
+        let is_of_11 = |line: &[u8]| line.trim_ascii() == b"type features/simple-quota";
+        (self.view)().release.major < 11 && text.split(|byte| *byte == b'\n').any(is_of_11)
+    }
+
     /// `path`: of its file in the mirror.
     async fn text(
         &self,
@@ -221,6 +227,9 @@ impl MirrorSpecs {
         let text = match without_file.or_else(|| self.mirror.unwritten(&(self.view)(), target)) {
             Some(text) => text,
             None => match self.read_in_time(&path).await {
+                Ok(text) if self.is_of_later_release(&text) => {
+                    self.mirror.generated(&(self.view)(), target)?
+                }
                 Ok(text) => return Some(text),
                 Err(error) if error.kind() == io::ErrorKind::NotFound && !has_file(target) => {
                     debug!(path, "a volfile that is not written");
@@ -608,6 +617,19 @@ mod tests {
         let mut closed = shared();
         closed.options.set("auth.allow", "10.0.9.*");
         check_of(closed, &[&file], name, user("10.0.0.1"), None).await;
+    }
+
+    #[tokio::test]
+    async fn a_brick_of_10_gets_no_file_that_was_written_for_11() {
+        let (source, _) = source(&[]).await;
+        let view = (source.view)();
+        let volume = view.volumes.values().next().unwrap();
+        let file = volgen::file_name(volume, volgen::Spec::Brick(0));
+        let of_11 = b"volume v1-simple-quota\n    type features/simple-quota\nend-volume\n";
+        source.host.write(&format!("/var/lib/glusterd/vols/v1/{file}"), of_11).await.unwrap();
+        let id = file.trim_end_matches(".vol");
+        let served = source.spec(id, &socket(), OP_VERSION_10).await.unwrap();
+        assert!(served.text.starts_with(b"volume v1-posix\n"));
     }
 
     #[tokio::test]

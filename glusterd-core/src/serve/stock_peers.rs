@@ -167,7 +167,18 @@ fn volumes_of(dict: &[u8]) -> Vec<StockVolume> {
     let told = Dict::decode_or_empty(dict).unwrap_or_default();
     let volume = |n: usize| {
         let key = |part: &str| format!("volume{n}.{part}");
+        let brick = |at: usize| {
+            let key = |part: &str| key(&format!("brick{at}.{part}"));
+            let text = |part: &str| told.str(&key(part)).filter(|it| !it.is_empty());
+            let node = told.uuid(&key("uuid")).filter(|it| !it.is_nil())?;
+            Some((text("brick_id")?.to_owned(), NodeId(node), text("path")?.to_owned()))
+        };
+        let mut bricks: Vec<_> = (1..).map_while(brick).collect();
+        if told.int(&key("brick_count")) != Some(bricks.len()) {
+            bricks.clear();
+        }
         Some(StockVolume {
+            bricks,
             name: told.str(&key("name"))?.to_owned(),
             id: VolumeId(told.uuid(&key("volume_id"))?),
             version: told.int(&key("version"))?,
@@ -276,6 +287,7 @@ mod tests {
             name: format!("v{n}"),
             id: VolumeId(Uuid::from_u128(n)),
             version,
+            bricks: Vec::new(),
         };
         assert_eq!(volumes_of(&told.encode()), [volume(1, 7), volume(2, 1)]);
         assert_eq!(volumes_of(b"text"), []);

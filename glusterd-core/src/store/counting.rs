@@ -4,13 +4,15 @@ use super::live::Store;
 use super::reachable_peers::ReachablePeers;
 use super::view::{Freshness, View};
 use crate::model::{NodeId, Peer};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Store {
     /// Shows who is in reach of this node: as those who are up, in a view that is not current, if they
     /// `are_all`, else beside those who have a session.
     pub fn count(&self, reachable: ReachablePeers) {
-        self.set_reachable_peers(reachable.clone());
+        self.set_reachable_peers(reachable);
+        let reachable = self.reachable.borrow().clone();
         self.change_view(|versioned| {
             let known = &versioned.view;
             let mut view = View::clone(known);
@@ -55,8 +57,16 @@ impl Store {
         self.set_reachable_peers(ReachablePeers::default());
     }
 
-    fn set_reachable_peers(&self, reachable: ReachablePeers) {
+    /// These members do not count for server quorum from now on, whether they have sessions or not.
+    pub fn set_cut_off(&self, members: &BTreeSet<NodeId>) {
         self.reachable.send_if_modified(|now| {
+            std::mem::replace(&mut now.cut_off, members.clone()) != *members
+        });
+    }
+
+    fn set_reachable_peers(&self, mut reachable: ReachablePeers) {
+        self.reachable.send_if_modified(|now| {
+            reachable.cut_off.clone_from(&now.cut_off);
             let changed = *now != reachable;
             *now = reachable;
             changed

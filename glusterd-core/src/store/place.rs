@@ -28,6 +28,18 @@ impl Store {
         }))
     }
 
+    /// Whether this node's record is later than the pool's generation. A copy or a restore writes those of all members before that.
+    ///
+    /// # Errors
+    /// As of reading.
+    pub async fn has_come_by_itself(&self) -> Result<bool> {
+        let modified = async |key| -> Result<_> {
+            Ok(self.coordinator().get(&key, ReadOpts::default()).await?.0.map(|it| it.modified))
+        };
+        Ok(modified(keys::member(self.view().me)).await?
+            > modified(self.pool().generation()).await?)
+    }
+
     /// All records of a pool that has no volume and no member but `node`. Of any other pool it may be only some that show this:
     /// all of them would not pass a narrow link in time.
     ///

@@ -14,6 +14,8 @@ pub struct ReachablePeers {
     pub are_certain: bool,
     /// The coordinator has no say in it now.
     pub are_all: bool,
+    /// Members that do not count though they have sessions. Only [`Store::set_cut_off`](super::Store::set_cut_off) changes it.
+    pub cut_off: BTreeSet<NodeId>,
 }
 
 impl ReachablePeers {
@@ -21,7 +23,11 @@ impl ReachablePeers {
     pub(super) fn put_into(&self, view: &mut View) {
         view.reached = self.up.iter().copied().filter(|up| view.peers.contains_key(up)).collect();
         view.unconfirmed.retain(|node| self.missed.contains(node));
-        view.counted =
-            self.are_certain || view.is_server_quorum(&(&view.alive - &view.unconfirmed));
+        // Members that are cut off leave no doubt, unless a count of `up` is under way.
+        let is_cut_off = !self.cut_off.is_empty() && self.up.is_empty();
+        view.unconfirmed.extend(&self.cut_off);
+        view.counted = self.are_certain
+            || is_cut_off
+            || view.is_server_quorum(&(&view.alive - &view.unconfirmed));
     }
 }

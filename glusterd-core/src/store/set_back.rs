@@ -116,7 +116,7 @@ impl GapCheck {
 
 impl Store {
     /// The id of the built-in store; `None` with another service.
-    pub(super) fn own_store_id(&self) -> Option<Uuid> {
+    pub fn own_store_id(&self) -> Option<Uuid> {
         let info = self.coordinator().info();
         (info.backend == "local").then(|| Uuid::from_bytes(info.cluster_id.0))
     }
@@ -195,6 +195,12 @@ impl Store {
         }
         if self.own_store_id().is_none() && has_lost_records(&seen, next) {
             self.hold_until_restart(LOST_RECORDS);
+        }
+        if let Some(url) = &records.generation().moved_to {
+            self.hold_until_restart(&format!(
+                "The pool's configuration has moved to {url} while this daemon ran. Volumes go on as this node knows them, and nothing \
+                 can be changed here. Set '[coordinator] url' to that service, and restart glusterd."
+            ));
         }
         if records.generation().lacks_unversioned(&next.view, seen_last, &seen.view) {
             self.hold_until_restart(LACKS_UNVERSIONED);

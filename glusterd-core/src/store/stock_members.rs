@@ -30,6 +30,8 @@ pub struct StockVolume {
     pub name: String,
     pub id: VolumeId,
     pub version: u32,
+    /// Id, node and path of each brick, in the volume's order. Empty if the member has not told all of that.
+    pub bricks: Vec<(String, NodeId, String)>,
 }
 
 impl StockMembers {

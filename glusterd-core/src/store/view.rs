@@ -42,6 +42,7 @@ pub struct View {
     pub reached: BTreeSet<NodeId>,
     /// Members that were out of reach during an outage of the coordination service and have only a session from before
     /// it. No session ends during an outage, so this one proves nothing: they do not count for server quorum.
+    /// Nor do members with a session while this node is cut off from most of them.
     pub unconfirmed: BTreeSet<NodeId>,
     /// `false`: it is not certain yet who is up.
     pub counted: bool,
@@ -192,12 +193,20 @@ impl View {
 
     /// The same, were these members up.
     pub fn is_server_quorum(&self, up: &BTreeSet<NodeId>) -> bool {
-        up.len() >= self.server_quorum()
+        up.iter().filter(|node| self.has_vote(**node)).count() >= self.server_quorum()
+    }
+
+    /// Server quorum does not wait for a member that stock's daemon has detached, while it is away and has no bricks.
+    fn has_vote(&self, node: NodeId) -> bool {
+        node == self.me
+            || !self.global.detached.contains(&node)
+            || self.alive.contains(&node)
+            || self.volumes.values().any(|volume| volume.local_bricks(node).next().is_some())
     }
 
     /// How many members have to be up for server quorum.
     pub fn server_quorum(&self) -> usize {
-        let members = self.others().count() + 1;
+        let members = self.others().filter(|it| self.has_vote(it.id)).count() + 1;
         let ratio = self.global.options.value("cluster.server-quorum-ratio");
         let percent = ratio.and_then(|text| text.trim_end_matches('%').trim().parse::<f64>().ok());
         match percent {

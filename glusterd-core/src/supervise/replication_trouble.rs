@@ -133,7 +133,8 @@ impl Supervisor {
         }
         let port = session.setting("ssh-port").and_then(|port| port.parse().ok()).unwrap_or(22);
         let (user, host) = (session.secondary.login(), &session.secondary.host);
-        let loses = self.why_not_rsync(user, host, port).await.is_some();
+        let loses =
+            self.why_not_rsync(user, host, port, session.secondary.volume.as_str()).await.is_some();
         Some(loses.then_some(SessionTrouble::LosesFiles))
     }
 

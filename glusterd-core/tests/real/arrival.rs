@@ -9,7 +9,7 @@ use super::writer::Writer;
 const NODES: [usize; 3] = [1, 2, 3];
 
 /// A running volume over all nodes, mounted.
-fn with_volume(field: &Field) {
+pub fn with_volume(field: &Field) {
     field.must(1, "volume create a replica 3 node1:/srv/b/a node2:/srv/b/a node3:/srv/b/a");
     field.must(2, "volume start a");
     field.must(3, "volume set a user.mark before");
@@ -22,7 +22,7 @@ pub fn bricks(field: &Field) -> Vec<String> {
 
 /// One pool, with what it had and what it ran; it can be changed from everywhere, and starts as
 /// usual from now on.
-fn is_one_pool(field: &Field, ran: &[String]) {
+pub fn is_one_pool(field: &Field, ran: &[String]) {
     let agreed = || field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
     agreed();
     assert!(field.must(2, "volume info a").contains("user.mark: before"));
@@ -50,7 +50,7 @@ pub fn stock() -> Field {
     field
 }
 
-fn start_stock(field: &Field) {
+pub fn start_stock(field: &Field) {
     for node in NODES {
         let started = field.node(node).sh("/usr/sbin/glusterd --pid-file=/run/glusterd.pid");
         assert_eq!(started.exit, 0, "{started:?}");
@@ -446,6 +446,21 @@ fn a_node_that_missed_a_replacement_under_stock_follows_the_pool() {
     });
     field.start(3);
     field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    assert_eq!(field.node(3).sh("pgrep -c glusterfsd").out, "0\n");
+}
+
+/// The others still run stock's daemon, and tell of the later version when they connect.
+#[test]
+fn a_node_that_missed_a_replacement_serves_no_former_brick_beside_stocks_daemons() {
+    let field = stock();
+    field.cut_power(3);
+    let replace = "volume replace-brick a node3:/srv/b/a node1:/srv/b/new commit force";
+    field.until(replace, SETTLE, |field| field.gluster(1, replace).exit == 0);
+    field.start(3);
+    field.node(3).until("it says why", SETTLE, |it| {
+        it.read("/var/log/glusterfs/glusterd.log")
+            .contains("has a later version of a without this brick")
+    });
     assert_eq!(field.node(3).sh("pgrep -c glusterfsd").out, "0\n");
 }
 

@@ -4,7 +4,7 @@ use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::{must, refused};
 
 /// The script writes into /etc/fstab: each machine gets an /etc of its own.
-fn own_etc(field: &Field) {
+pub fn own_etc(field: &Field) {
     for node in field.all() {
         let done = field.node(node).sh("cp -a /etc /run/own-etc && mount --bind /run/own-etc /etc");
         assert_eq!(done.exit, 0, "{done:?}");
@@ -68,6 +68,30 @@ fn a_share_is_not_said_to_be_closed_before_a_node_without_bricks_has_heard_of_it
     field
         .node(2)
         .until("its script runs", SETTLE, |it| it.sh("grep smb=disable /run/seen").exit == 0);
+}
+
+/// Samba's script looks up the volume's options there, and opens the share if it finds none.
+#[test]
+fn scripts_get_the_working_directory_of_their_own_node() {
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    must(field.node(1), "mkdir /srv/work");
+    own_etc(&field);
+    must(field.node(1), "sed -i 's|/var/lib/glusterd|/srv/work|' /etc/glusterfs/glusterd.vol");
+    field.all().for_each(|node| field.start(node));
+    field.form_pool(3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v");
+    for (node, other, work) in [(1, 2, "/srv/work"), (2, 1, "/var/lib/glusterd")] {
+        let script = format!(
+            "cd {work}/hooks/1/set/post && printf '#!/bin/sh\\necho $* >> /run/seen' > S01look && chmod +x S01look"
+        );
+        must(field.node(node), &script);
+        field.must(other, "volume set v user.smb disable");
+        field
+            .node(node)
+            .until("its script runs", SETTLE, |it| it.sh("test -s /run/seen").exit == 0);
+        let seen = field.node(node).read("/run/seen");
+        assert!(seen.ends_with(&format!("--gd-workdir={work}\n")), "{seen}");
+    }
 }
 
 /// What a script sees of the volume and its brick tells when it has run. Some events have one on the second node alone.

@@ -10,12 +10,12 @@ const SETTINGS: &str = "/etc/glusterfs/glusterd.toml";
 const LOCAL: &str = "local:";
 
 /// The service that the field's settings name.
-fn named(field: &Field) -> String {
+pub fn named(field: &Field) -> String {
     let url = field.node(1).sh(&format!("sed -n 's/^url = \"\\(.*\\)\"/\\1/p' {SETTINGS}")).out;
     url.trim().to_owned()
 }
 
-fn choose(field: &Field, nodes: &[usize], url: &str) {
+pub fn choose(field: &Field, nodes: &[usize], url: &str) {
     for node in nodes {
         let change = format!("sed -i 's|^url = .*|url = \"{url}\"|' {SETTINGS}");
         assert_eq!(field.node(*node).sh(&change).exit, 0);
@@ -43,7 +43,7 @@ fn probe(field: &Field, first: usize) {
 }
 
 /// Changes are refused with these words, and the volume is served.
-fn holds(field: &Field, node: usize, words: &[&str]) {
+pub fn holds(field: &Field, node: usize, words: &[&str]) {
     field.until(&format!("node{node} refuses with {words:?}"), SETTLE, |field| {
         let refused = field.gluster(node, "volume set a user.refused yes");
         assert_ne!(refused.exit, 0, "node{node}: {refused:?}\n{}", field.logs());

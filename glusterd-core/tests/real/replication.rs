@@ -51,6 +51,28 @@ fn arrives(field: &Field, name: &str) {
     });
 }
 
+/// The host that the session names has an rsync that works, and another host with bricks has none.
+#[test]
+fn rsync_is_not_used_unless_all_hosts_of_the_other_site_have_one_that_works() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 1);
+    field.must(2, "peer probe node3");
+    field.all().for_each(|node| drop(must(field.node(node), SSH)));
+    let key = field.node(1).read("/root/.ssh/id_ed25519.pub");
+    for (node, rsync) in [(2, "echo rsync version 3.2.7"), (3, "exit 127")] {
+        std::fs::write(field.node(node).path("/root/.ssh/authorized_keys"), &key).unwrap();
+        let script = format!("printf '#!/bin/sh\\n{rsync}' > /run/rsync && chmod +x /run/rsync");
+        must(field.node(node), &format!("{script} && mount --bind /run/rsync /usr/bin/rsync"));
+    }
+    for (node, volume, bricks) in [(1, "gv", "node1:/srv/b/v"), (2, "sv", "node{2,3}:/srv/b/v")] {
+        field.must(node, &format!("volume create {volume} {bricks}"));
+        field.must(node, &format!("volume start {volume}"));
+    }
+    field.must(1, "system:: execute gsec_create");
+    field.must(1, &format!("{SESSION} create push-pem"));
+    assert!(field.must(1, &format!("{SESSION} config sync-method")).contains("tarssh"));
+    assert!(field.node(1).read("/var/log/glusterfs/glusterd.log").contains("node3 has no rsync"));
+}
+
 /// With whatever rsync is installed; and a monitor that dies, or is not let in, is no riddle.
 #[test]
 fn files_arrive_and_what_fails_is_named() {
@@ -409,7 +431,14 @@ fn nfs_ganesha_gets_and_loses_exports_by_its_scripts() {
     must(field.node(2), &format!("{folder} && mv ganesha-ha.conf kept && mkdir ganesha-ha.conf"));
     let told = field.gluster(1, "volume set v ganesha.enable off");
     assert!(told.exit != 0 && told.err.contains("ganesha-ha.conf cannot be read"), "{told:?}");
-    must(field.node(2), &format!("{folder} && rmdir ganesha-ha.conf && mv kept ganesha-ha.conf"));
+    // As when it is not mounted.
+    let link = "mkdir -p /etc/ganesha && ln -sf /var/run/gluster/shared_storage/nfs-ganesha/ganesha.conf /etc/ganesha";
+    super::hook_scripts::own_etc(&field);
+    must(field.node(2), &format!("{folder} && rmdir ganesha-ha.conf && {link}"));
+    let _may_be_on = field.gluster(1, "volume set v ganesha.enable on");
+    let told = field.gluster(1, "volume set v ganesha.enable off");
+    assert!(told.exit != 0 && told.err.contains("Mount the shared storage"), "{told:?}");
+    must(field.node(2), &format!("{folder} && mv kept ganesha-ha.conf"));
     let _may_be_on = field.gluster(1, "volume set v ganesha.enable on");
     must(field.node(1), "rm /run/calls");
     field.must(1, "volume stop v");

@@ -1,7 +1,7 @@
 //! What users of stock's daemon have reported or scripted, on three nodes with the same brick paths.
 
 use super::field::{Backend, Field, Plan, SETTLE};
-use super::former_bricks::in_new_mount;
+use super::former_bricks::{in_new_mount, must};
 use super::network;
 use super::operators::finds;
 use super::sandbox::{Kind, Sandbox};
@@ -106,6 +106,31 @@ fn what_bricks_could_not_start_with_is_refused() {
     refused("volume set v user.xlator.absent posix", "xlator/user/absent.so is missing");
     field.until("it is served", SETTLE, |field| is_served(field, "v"));
     refused("volume add-brick v replica 3 arbiter 1 node3:/srv/b/a", "the subvolumes need 2");
+}
+
+/// The third node's folders say that it has been upgraded to GlusterFS 99, and the site's translator is still in the former one.
+#[test]
+fn each_node_judges_its_own_release() {
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    let own_folder = "l=/usr/lib/$(uname -m)-linux-gnu/glusterfs; cp -a $l /run/l && mount --bind /run/l $l && \
+                      cd $l/$(glusterfs --version | awk '{print $2; exit}') && mkdir -p xlator/user";
+    let own_translator = "cp xlator/playground/template.so xlator/user/own.so";
+    field.all().for_each(|it| must(field.node(it), &format!("{own_folder} && {own_translator}")));
+    must(field.node(3), "cd /run/l && cp -a [0-9]* 99.0 && rm 99.0/xlator/user/own.so");
+    field.all().for_each(|node| field.start(node));
+    field.form_pool(3);
+    let refused = |line: &str, part: &str| {
+        let done = field.gluster(1, line);
+        assert!(done.exit != 0 && done.err.contains(part), "{line}: {done:?}");
+    };
+    field.must(1, "volume create v replica 2 node{1,2}:/srv/b/v force");
+    field.must(1, "volume set v user.xlator.own posix");
+    field.must(1, "volume start v");
+    let replace = "volume replace-brick v node2:/srv/b/v node3:/srv/b/v commit force";
+    refused(replace, "node3 could not start: xlator/user/own.so is missing");
+    field.must(1, "volume create packed node3:/srv/b/packed");
+    field.must(1, "volume set packed network.compression on");
+    refused("volume start packed", "corrupts files that are written");
 }
 
 #[test]

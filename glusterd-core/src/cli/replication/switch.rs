@@ -140,7 +140,8 @@ pub(super) async fn why_by_tar(
     }
     let port = session.setting("ssh-port").and_then(|port| port.parse().ok()).unwrap_or(22);
     let (user, host) = (session.secondary.login().to_owned(), session.secondary.host.clone());
-    let why = cx.ask_here(ProbeSync { user, host, port }).await.ok().flatten()?;
+    let volume = session.secondary.volume.to_string();
+    let why = cx.ask_here(ProbeSync { user, host, port, volume }).await.ok().flatten()?;
     tracing::warn!(secondary = %session.secondary, why, "files are replicated by tar, not by rsync");
     Some(why)
 }

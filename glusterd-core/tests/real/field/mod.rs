@@ -212,7 +212,16 @@ impl Field {
         others.for_each(|other| self.wires.close_port_between(port, other, node));
     }
 
-    /// The same for the machine of the coordination service.
+    /// From now on nothing passes between this node and the other ones. Clients and the coordination service reach all.
+    pub fn cut_off_from_nodes(&self, node: usize) {
+        self.all().filter(|other| *other != node).for_each(|it| self.wires.cut_between(node, it));
+    }
+
+    pub fn cut_off_from_client(&self, node: usize) {
+        self.wires.cut_between(node, CLIENT);
+    }
+
+    /// Cuts off the machine of the coordination service.
     pub fn cut_off_service(&self) {
         self.wires.cut_off(CENTER);
     }

@@ -115,6 +115,14 @@ impl Wires {
         assert_eq!(done.exit, 0, "{done:?}");
     }
 
+    pub fn cut_between(&self, one: usize, other: usize) {
+        for (from, to) in [(one, other), (other, one)] {
+            let rule =
+                format!("ip rule add pref 10 from 10.9.{from}.0/24 to 10.9.{to}.0/24 blackhole");
+            assert_eq!(self.router.sh(&rule).exit, 0, "{rule}");
+        }
+    }
+
     /// For what this machine sends to others.
     pub fn close_port(&self, port: u16, from: usize) {
         let done = self.router.sh(&format!(
