@@ -146,7 +146,8 @@ pub async fn bricks_lacking_mounts(
     &first & &lacking_mounts(volume, at, &mounts_at_bricks(cx, volume, &mut nodes).await)
 }
 
-/// Only an address counts that a further brick sees too: a brick sees the containers of its own node without their address translation.
+/// A brick sees the containers of its own node without their address translation. So only an address counts that a further brick sees
+/// too, and each one that this brick alone sees makes up for one.
 fn lacking_mounts(
     volume: &Volume,
     at: usize,
@@ -157,8 +158,13 @@ fn lacking_mounts(
     let staying = set_of(volume, at).filter(|(it, _)| *it != at);
     let staying = Vec::from_iter(staying.filter_map(|(_, it)| Some((&it.id, mounts(it)?))));
     let is_shared = |address: &String| staying.iter().any(|(_, it)| it.contains(address));
+    let is_unique = |address: &&String| {
+        !leaving.contains(*address)
+            && staying.iter().filter(|(_, it)| it.contains(*address)).count() == 1
+    };
     let lacks = |own: &BTreeSet<String>| {
-        own.len() < leaving.len() && leaving.difference(own).any(is_shared)
+        leaving.difference(own).filter(|it| is_shared(it)).count()
+            > own.iter().filter(is_unique).count()
     };
     staying.iter().filter(|(_, own)| lacks(own)).map(|(id, _)| (*id).clone()).collect()
 }
@@ -415,6 +421,7 @@ mod tests {
         // Containers on the node of the first brick, and on that of the last one.
         check(["c1 c2", "node", "node"], 0);
         check(["node", "node", "c1"], 0);
+        check(["c1 c2 n3", "n1 n3", "n1 c3"], 0);
     }
     use crate::model::{Kind, Layout};
     use crate::supervise::sample::{ME, volume};

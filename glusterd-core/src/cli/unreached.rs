@@ -27,7 +27,8 @@ pub async fn refuse_unreached<'b>(
         let answers =
             cx.ask_all(others.collect(), ContactPort { host: host.to_owned(), port }).await;
         let found = Vec::from_iter(answers.into_iter().filter_map(|(_, answer)| answer.ok()));
-        match !found.is_empty() && found.iter().all(Option::is_none) {
+        // A single witness against this node may be the one that is cut off, and whose brick is to be replaced.
+        match found.len() > usize::from(node == cx.view.me) && found.iter().all(Option::is_none) {
             false => Ok(()),
             true => Err(Refusal::staged(format!(
                 "Host {host} not connected: it reaches the coordination service, and takes no connection from other nodes at port \

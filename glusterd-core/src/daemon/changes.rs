@@ -1,6 +1,7 @@
 //! This node's files against the coordination service, record by record, after another daemon or an
 //! administrator has changed the files: what is taken over, and what somebody has to decide.
 
+use super::decision::risk_line;
 use super::differences::{difference, risk_of_deletion, risks};
 use super::reconcile::{
     Sides, Verdict, has_missed_limits, has_other_session, has_own_binding_option, judge,
@@ -76,7 +77,10 @@ impl Comparison<'_> {
         self.snapshots(changes, &mut found).await?;
         self.global(changes, op_version, &mut found).await?;
         if changes.is_of_other_pool && !found.undecided.is_empty() {
-            found.undecided.push(OF_OTHER_POOL.to_owned());
+            let effect = "takes none of the other volumes and peers of these files into the pool";
+            found
+                .undecided
+                .push(OF_OTHER_POOL.to_owned() + risk_line(Side::Service, effect).as_str());
         }
         let left = changes.left.iter().filter(|_| found.undecided.is_empty());
         for peer in left.filter_map(|id| self.versioned.view.peers.get(id)) {

@@ -16,21 +16,27 @@ impl Takeover {
         has_rejoined: bool,
     ) -> Result<Changes> {
         let view = &versioned.view;
-        let mut changes = if versioned.pool == self.identity.pool {
+        let has_left = self.has_left_for_other_pool(versioned);
+        let mut changes = if versioned.pool == self.identity.pool && !has_left {
             let beginning = self.lineage.new_beginning(&self.store, versioned.pool).await?;
             let mut changes = self.changes_since(view, has_rejoined || beginning.is_some());
             if beginning == Some(NewBeginning::Files) {
                 self.add_unchanged(view, &mut changes);
             }
             changes
-        } else if has_rejoined
-            || self.has_left_for_other_pool(versioned)
-            || self.was_claimed().await?
-        {
+        } else if has_rejoined || has_left || self.was_claimed().await? {
             // Files of one pool that come together, whoever wrote them.
             let volumes = self.loaded.all_by_others();
             let joined = self.loaded.view.others().map(|peer| peer.id).collect();
-            Changes { volumes, joined, options: self.later_options(view), ..Changes::default() }
+            let snapshots =
+                if has_left { self.loaded.changes.snapshots.clone() } else { Vec::new() };
+            Changes {
+                volumes,
+                joined,
+                snapshots,
+                options: self.later_options(view),
+                ..Changes::default()
+            }
         } else {
             // It was moved while it was down, out of a pool that had begun: the files tell of that.
             if self.bootstrap.is_none() && is_free(view) {
@@ -45,8 +51,9 @@ impl Takeover {
     /// Whether the files are of a life outside of the former pool, and the service has the node apart from that pool as well.
     fn has_left_for_other_pool(&self, versioned: &VersionedView) -> bool {
         let changes = &self.loaded.changes;
+        // The node notes its new pool at once, and may be restarted before it has taken its files over.
         changes.is_of_other_pool
-            && versioned.pool != self.identity.pool
+            && (versioned.pool != self.identity.pool || versioned.view.others().next().is_none())
             && !changes.left.iter().any(|node| versioned.view.peers.contains_key(node))
     }
 

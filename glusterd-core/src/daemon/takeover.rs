@@ -339,7 +339,7 @@ impl Takeover {
         if (has_lost_peers || is_of_other_pool) && !found.undecided.is_empty() {
             return Ok((Vec::new(), found.undecided));
         }
-        if !(is_of_other_pool && comparison.decided == Some(Side::Service)) {
+        if !(changes.is_of_other_pool && comparison.decided == Some(Side::Service)) {
             edits.extend(claims.edits);
         }
         if comparison.decided == Some(Side::Files) {

@@ -40,7 +40,10 @@ pub struct PartitionWatch {
 /// What the looks so far have found.
 #[derive(Default)]
 struct MissedMembers {
+    /// Of members with a session.
     since: BTreeMap<NodeId, Instant>,
+    /// At the last look. Those without a session count too: they may run stock's daemon, or have lost only the service.
+    answering: BTreeSet<NodeId>,
     /// As each member has said them last: the service may be slow when they are needed.
     ports: BTreeMap<NodeId, Vec<u16>>,
 }
@@ -55,7 +58,7 @@ impl PartitionWatch {
                 return;
             }
             let view = self.store.view();
-            if self.store.away_for().is_some() {
+            if self.store.is_counting() {
                 // `reachability.rs` counts meanwhile.
                 missed.since.retain(|node, _| cut_off.contains(node));
                 continue;
@@ -65,7 +68,8 @@ impl PartitionWatch {
                 None => missed = MissedMembers::default(),
             }
             let lasting = missed.since.iter().filter(|(_, since)| since.elapsed() >= SILENCE);
-            let found = without_vote(&view, lasting.map(|(node, _)| *node).collect());
+            let found =
+                without_vote(&view, lasting.map(|(node, _)| *node).collect(), &missed.answering);
             if cut_off.is_empty() && !found.is_empty() {
                 let names = Vec::from_iter(
                     found.iter().flat_map(|it| view.peers.get(it)?.hostnames.first()),
@@ -81,8 +85,9 @@ impl PartitionWatch {
     }
 
     async fn look(&self, view: &View, missed: &mut MissedMembers, round: usize) {
-        let mut peers = Vec::from_iter(view.others().filter(|peer| view.alive.contains(&peer.id)));
+        let mut peers = Vec::from_iter(view.others());
         if missed.since.is_empty() {
+            peers.retain(|peer| view.alive.contains(&peer.id));
             let first = (round * SAMPLE_MAX).checked_rem(peers.len()).unwrap_or(0);
             peers.rotate_left(first);
             peers.truncate(SAMPLE_MAX);
@@ -100,9 +105,12 @@ impl PartitionWatch {
         let looks = stream::iter(Vec::from_iter(peers.into_iter().map(look)));
         let found: Vec<_> = looks.buffer_unordered(DIALS_MAX).collect().await;
         let since = std::mem::take(&mut missed.since);
+        missed.answering.clear();
         for (node, is_there, ports) in found {
             missed.ports.insert(node, ports);
-            if !is_there {
+            if is_there {
+                missed.answering.insert(node);
+            } else if view.alive.contains(&node) {
                 missed.since.insert(node, since.get(&node).copied().unwrap_or(begun));
             }
         }
@@ -134,10 +142,14 @@ fn guarded(view: &View) -> impl Iterator<Item = &Arc<Volume>> {
 
 /// The members that are out of reach, if the others are no quorum. None while this node reaches all bricks of its volumes: nobody
 /// writes to those apart from it then.
-fn without_vote(view: &View, mut out_of_reach: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+fn without_vote(
+    view: &View,
+    mut out_of_reach: BTreeSet<NodeId>,
+    answering: &BTreeSet<NodeId>,
+) -> BTreeSet<NodeId> {
     let is_split =
         guarded(view).flat_map(|it| &it.bricks).any(|it| out_of_reach.contains(&it.node));
-    if !is_split || view.is_server_quorum(&(&(&view.alive - &out_of_reach) | &view.reached)) {
+    if !is_split || view.is_server_quorum(&(&(&view.alive - &out_of_reach) | answering)) {
         out_of_reach.clear();
     }
     out_of_reach
@@ -158,15 +170,15 @@ mod tests {
         let peer = |id| (id, Peer { id, hostnames: Vec::new(), state: Default::default() });
         view.peers = Arc::new([ME, OTHER, third, fourth].map(peer).into());
         view.alive = view.peers.keys().copied().collect();
-        let check = |missed: &[NodeId], want: usize| {
-            assert_eq!(
-                without_vote(&view, missed.iter().copied().collect()).len(),
-                want,
-                "{missed:?}"
-            );
+        let check = |view: &View, missed: &[NodeId], answering: &[NodeId], want: usize| {
+            let [missed, answering] = [missed, answering].map(|it| it.iter().copied().collect());
+            assert_eq!(without_vote(view, missed, &answering).len(), want, "{answering:?}");
         };
-        check(&[OTHER], 0);
-        check(&[third, fourth], 0);
-        check(&[OTHER, third], 2);
+        check(&view, &[OTHER], &[], 0);
+        check(&view, &[third, fourth], &[], 0);
+        check(&view, &[OTHER, third], &[], 2);
+        view.alive.remove(&fourth);
+        check(&view, &[OTHER], &[], 1);
+        check(&view, &[OTHER], &[fourth], 0);
     }
 }

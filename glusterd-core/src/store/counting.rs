@@ -57,6 +57,11 @@ impl Store {
         self.set_reachable_peers(ReachablePeers::default());
     }
 
+    /// Whether this node goes by its own count alone, since it has no session.
+    pub fn is_counting(&self) -> bool {
+        self.reachable.borrow().are_all
+    }
+
     /// These members do not count for server quorum from now on, whether they have sessions or not.
     pub fn set_cut_off(&self, members: &BTreeSet<NodeId>) {
         self.reachable.send_if_modified(|now| {

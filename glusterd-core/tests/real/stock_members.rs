@@ -80,7 +80,8 @@ fn a_pool_that_stock_has_shrunk_to_one_node_keeps_its_brick() {
     writer.end(&field.client);
 }
 
-/// The nodes `apart` were detached, and have made a volume called `own`. They are asked, and then detached once more.
+/// The nodes `apart` were detached, and have made a volume called `own`. They are asked, and then detached once more; one that waits
+/// for another is restarted meanwhile.
 fn check_apart(backend: Backend, apart: &[usize], own: &str) {
     let nodes = 2 + apart.len();
     let field = back_at_stock(backend, nodes, nodes, "1,2");
@@ -93,7 +94,14 @@ fn check_apart(backend: Backend, apart: &[usize], own: &str) {
     let (ran, writer) = (bricks(&field, &all), Writer::begin(&field.client));
     install_ours(&field, &all);
     apart.iter().for_each(|node| is_asked(&field, *node, "lets both go on apart"));
-    apart.iter().for_each(|node| change(&field, 1, &format!("peer detach node{node} force")));
+    for node in apart {
+        change(&field, 1, &format!("peer detach node{node} force"));
+        if apart.last() != Some(node) {
+            is_asked(&field, *node, "in another pool");
+            field.node(*node).end("TERM");
+            field.start(*node);
+        }
+    }
     change(&field, 1, "volume set a user.mark 1");
     change(&field, 3, &format!("volume set {own} user.mark 3"));
     for (members, volume, brick) in [(&[1, 2][..], "a", "node2:"), (apart, own, "node3:")] {
