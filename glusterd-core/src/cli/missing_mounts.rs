@@ -401,28 +401,6 @@ fn missed_set<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_brick_lacks_a_mount_that_two_others_have() {
-        let check = |seen: [&str; 3], want: usize| {
-            let volume = crate::supervise::sample::numbered(&["/a", "/b", "/c"]);
-            let mut volume =
-                Volume { layout: crate::model::Layout { replica: 3, ..volume.layout }, ..volume };
-            volume.layout.kind = crate::model::Kind::Replicate;
-            let row = |(brick, seen): (&Brick, &str)| {
-                (brick.path.clone(), seen.split_whitespace().map(str::to_owned).collect())
-            };
-            let found =
-                [(volume.bricks[0].node, volume.bricks.iter().zip(seen).map(row).collect())].into();
-            assert_eq!(lacking_mounts(&volume, 0, &found).len(), want, "{seen:?}");
-        };
-        check(["x y", "x y", "x"], 1);
-        check(["x", "x", ""], 1);
-        // Containers on the node of the first brick, and on that of the last one.
-        check(["c1 c2", "node", "node"], 0);
-        check(["node", "node", "c1"], 0);
-        check(["c1 c2 n3", "n1 n3", "n1 c3"], 0);
-    }
     use crate::model::{Kind, Layout};
     use crate::supervise::sample::{ME, volume};
 
@@ -478,5 +456,26 @@ mod tests {
         check(["ab", "ab", "cd", "cd"], false, None);
         check(["ab", "ab", "-", "-"], false, None);
         check(["ab", "ab", "a", "a"], true, None);
+    }
+
+    #[test]
+    fn a_brick_lacks_a_mount_that_two_others_have() {
+        let check = |seen: [&str; 3], want: usize| {
+            let volume = crate::supervise::sample::numbered(&["/a", "/b", "/c"]);
+            let mut volume = Volume { layout: Layout { replica: 3, ..volume.layout }, ..volume };
+            volume.layout.kind = Kind::Replicate;
+            let row = |(brick, seen): (&Brick, &str)| {
+                (brick.path.clone(), seen.split_whitespace().map(str::to_owned).collect())
+            };
+            let found =
+                [(volume.bricks[0].node, volume.bricks.iter().zip(seen).map(row).collect())].into();
+            assert_eq!(lacking_mounts(&volume, 0, &found).len(), want, "{seen:?}");
+        };
+        check(["x y", "x y", "x"], 1);
+        check(["x", "x", ""], 1);
+        // Containers on the node of the first brick, and on that of the last one.
+        check(["c1 c2", "node", "node"], 0);
+        check(["node", "node", "c1"], 0);
+        check(["c1 c2 n3", "n1 n3", "n1 c3"], 0);
     }
 }

@@ -50,6 +50,15 @@ pub fn stock() -> Field {
     field
 }
 
+/// The same after the third node has lost its power, and its brick was replaced.
+fn stock_with_third_replaced() -> Field {
+    let field = stock();
+    field.cut_power(3);
+    let replace = "volume replace-brick a node3:/srv/b/a node1:/srv/b/new commit force";
+    field.until(replace, SETTLE, |field| field.gluster(1, replace).exit == 0);
+    field
+}
+
 pub fn start_stock(field: &Field) {
     for node in NODES {
         let started = field.node(node).sh("/usr/sbin/glusterd --pid-file=/run/glusterd.pid");
@@ -435,10 +444,7 @@ fn a_rejected_peer_takes_no_brick_out_of_a_volume() {
 /// Without a rejection the versions say which files are the later ones.
 #[test]
 fn a_node_that_missed_a_replacement_under_stock_follows_the_pool() {
-    let field = stock();
-    field.cut_power(3);
-    let replace = "volume replace-brick a node3:/srv/b/a node1:/srv/b/new commit force";
-    field.until(replace, SETTLE, |field| field.gluster(1, replace).exit == 0);
+    let field = stock_with_third_replaced();
     [1, 2].iter().for_each(|node| field.node(*node).end("TERM"));
     field.each(&[1, 2], |node| field.start(node));
     field.until("a pool", SETTLE, |field| {
@@ -452,10 +458,7 @@ fn a_node_that_missed_a_replacement_under_stock_follows_the_pool() {
 /// The others still run stock's daemon, and tell of the later version when they connect.
 #[test]
 fn a_node_that_missed_a_replacement_serves_no_former_brick_beside_stocks_daemons() {
-    let field = stock();
-    field.cut_power(3);
-    let replace = "volume replace-brick a node3:/srv/b/a node1:/srv/b/new commit force";
-    field.until(replace, SETTLE, |field| field.gluster(1, replace).exit == 0);
+    let field = stock_with_third_replaced();
     field.start(3);
     field.node(3).until("it says why", SETTLE, |it| {
         it.read("/var/log/glusterfs/glusterd.log")

@@ -20,7 +20,8 @@ fn keep_files(field: &Field, node: usize) {
     });
 }
 
-fn change(field: &Field, node: usize, line: &str) {
+/// Repeats the command until it is taken.
+pub fn change(field: &Field, node: usize, line: &str) {
     field.until(line, SETTLE, |field| field.gluster(node, line).exit == 0);
 }
 

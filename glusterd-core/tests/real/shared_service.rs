@@ -4,6 +4,7 @@
 use super::arrival::{bricks, is_one_pool, start_stock, with_volume};
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::must;
+use super::lost_records::change;
 use super::lost_settings::{choose, holds, named};
 use super::writer::Writer;
 use std::thread::sleep;
@@ -15,10 +16,6 @@ fn pool(backend: Backend) -> Field {
     let field = Field::pool(Plan { session_ttl_s: 4, ..Plan::of(backend, 3) }, 3);
     with_volume(&field);
     field
-}
-
-fn change(field: &Field, node: usize, line: &str) {
-    field.until(line, SETTLE, |field| field.gluster(node, line).exit == 0);
 }
 
 /// Starts an etcd that knows of no other one, beside the field's. Returns its URL.

@@ -2,6 +2,7 @@
 
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::must;
+use super::lost_records::change;
 use super::sandbox::STOCK;
 use super::writer::Writer;
 use std::thread::sleep;
@@ -9,10 +10,6 @@ use std::time::Duration;
 
 fn bricks(field: &Field, nodes: &[usize]) -> Vec<String> {
     field.each(nodes, |node| field.node(node).sh("pgrep -x glusterfsd | sort -n").out)
-}
-
-fn change(field: &Field, node: usize, line: &str) {
-    field.until(line, SETTLE, |field| field.gluster(node, line).exit == 0);
 }
 
 /// Of the `nodes`, the first `members` are a pool with the mounted volume `a` on `holders`, under server quorum. All run stock's daemon.
