@@ -11,6 +11,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const SOON: Duration = Duration::from_secs(60);
+/// More than a member makes before it serves.
+const WRITES_OF_A_START: u32 = 24;
 
 struct Pool {
     dir: tempfile::TempDir,
@@ -518,6 +520,48 @@ async fn a_node_that_has_failed_to_leave_goes_on_alone_when_it_is_removed() {
         pool.handle(1).get(&key("a"), ReadOpts::linearizable()).await.ok();
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
+    pool.end().await;
+}
+
+/// A few free pages are enough for the first steps of a start.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_master_starts_wherever_its_disk_fills_up() {
+    let mut pool = Pool::start(3).await;
+    pool.masters(3).await;
+    declare(&pool.handle(0)).await;
+    put(&pool.handle(0), "a", "1").await;
+    pool.stop(2).await;
+    for writes in 0..WRITES_OF_A_START {
+        let faults = DiskFaults { full_after_writes: Some(writes), ..DiskFaults::default() };
+        let config = LocalConfig { faults, ..pool.config(2, &pool.addresses[2]) };
+        let opened = tokio::time::timeout(SOON, LocalStore::open(&config)).await;
+        let store = opened.unwrap_or_else(|_| panic!("it waits after {writes} writes")).unwrap();
+        assert_eq!(value(&store.handle(), "a").await.as_deref(), Some("1"));
+        store.shut_down().await;
+    }
+    pool.end().await;
+}
+
+/// A founder that was never restarted uses its member in another way than all other nodes.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_with_a_full_disk_costs_no_other_node_its_session() {
+    let mut pool = Pool::start(3).await;
+    pool.masters(3).await;
+    let founder = pool.addresses[0].clone();
+    pool.stop(0).await;
+    pool.open(0, &founder).await;
+    let members = pool.masters(3).await;
+    let leads = |n: &usize| members.iter().any(|it| it.leader && it.name == format!("n{n}"));
+    let leader = (0..3).find(leads).unwrap();
+    let other = pool.handle((leader + 1) % 3);
+    declare(&other).await;
+    let opts = SessionOpts { ttl: Duration::from_secs(10), name: "t".into() };
+    let session = other.session(opts).await.unwrap();
+    pool.store(leader).inject(DiskFaults { full: true, ..DiskFaults::default() });
+    let begun = Instant::now();
+    put(&other, "a", "1").await;
+    println!("a change after {:?}", begun.elapsed());
+    session.txn(Txn::new().put(&key("a"), "2")).await.unwrap();
     pool.end().await;
 }
 

@@ -42,8 +42,19 @@ pub struct DiskFaults {
     pub sync_delay: Duration,
     /// Every write fails as on a full disk.
     pub full: bool,
+    /// The disk is full after so many more writes.
+    pub full_after_writes: Option<u32>,
     /// Every sync fails.
     pub sync_fails: bool,
+}
+
+impl DiskFaults {
+    /// Counts the write.
+    fn fails_write(&mut self) -> bool {
+        let left = self.full_after_writes;
+        self.full_after_writes = left.map(|left| left.saturating_sub(1));
+        self.full || left == Some(0)
+    }
 }
 
 impl StoreDisk {
@@ -105,7 +116,7 @@ impl StoreDisk {
     /// Repeats `write` while it fails for lack of room.
     pub fn with_room<T>(&self, mut write: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         loop {
-            let pretend = self.state.lock().faults.full;
+            let pretend = self.state.lock().faults.fails_write();
             let result = if pretend { Err(full_error()) } else { write() };
             match result {
                 Err(error) if is_full(&error) => self.wait_for_room(error)?,

@@ -114,7 +114,6 @@ impl RaftLog {
             fs::rename(&beside, path)?;
             File::open(&dir)?.sync_all()?;
         }
-        disk.wait_when_full();
         let store = Arc::new(LogFile { db, _lock: lock });
         let memory = Arc::new(RwLock::new(memory));
         let (jobs, queue) = mpsc::channel();

@@ -18,6 +18,8 @@ use crate::options::{MASTERS, master_names};
 use crate::rpc::Dict;
 use crate::store::{Edit, Pool, View};
 use async_trait::async_trait;
+use coord_api::last_addresses;
+use futures_util::future::join_all;
 use std::collections::BTreeSet;
 
 mod code {
@@ -159,14 +161,25 @@ fn refuse_needed_master(
     .with_errno(code::FRIEND_DOWN))
 }
 
-/// Why a member that is up should stay: its machine would be switched off next, and no other one can take over its part of the service.
-pub fn why_service_needs(view: &View, site: &NodeInfo, node: NodeId) -> Option<String> {
-    let names = &view.peers.get(&node).filter(|_| view.alive.contains(&node))?.hostnames;
-    let host = site.service_hosts.iter().find(|host| names.contains(host))?;
+/// Why a member should stay: its machine would be switched off next, and no other one can take over its part of the service. The URL may
+/// have another name of it than the pool.
+pub async fn why_service_needs(view: &View, site: &NodeInfo, node: NodeId) -> Option<String> {
+    let host =
+        view.peers.get(&node).filter(|_| !site.service_hosts.is_empty())?.hostnames.first()?;
+    let [of_service, of_node] = [site.service_hosts.iter().collect(), view.names_of(node)];
+    let (of_service, of_node) =
+        tokio::join!(names_and_addresses(of_service), names_and_addresses(of_node));
+    of_service.intersection(&of_node).next()?;
     Some(format!(
         "{host} has a brick of the coordination service, which no other node can take over. Move the pool to a service without it first, \
-         by 'glusterd coordinator copy'; or keep its machine and its glusterd running, and give 'gluster peer detach {host} force'"
+         by 'glusterd coordinator copy'; or give 'gluster peer detach {host} force', and keep its machine and its glusterd running unless they are lost"
     ))
+}
+
+async fn names_and_addresses(names: BTreeSet<&String>) -> BTreeSet<String> {
+    let found = join_all(names.iter().map(|name| last_addresses(name))).await;
+    let addresses = found.into_iter().flatten().flatten().filter(|it| !it.is_loopback());
+    addresses.map(|it| it.to_string()).chain(names.into_iter().cloned()).collect()
 }
 
 /// Gives the node a pool of its own. `None`: stock's daemon or a restore has taken it into another pool of the service, which would
@@ -192,7 +205,7 @@ impl Operation for DetachPeer {
         let hosts = HostTable::look_up(cx, std::slice::from_ref(&self.host)).await?;
         let node = self.who(cx.view, &hosts)?;
         self.check(cx.view, node)?;
-        if let Some(why) = why_service_needs(cx.view, cx.node, node).filter(|_| !self.force) {
+        if let Some(why) = why_service_needs(cx.view, cx.node, node).await.filter(|_| !self.force) {
             return Err(Refusal::handler(why).with_errno(code::FRIEND_DOWN));
         }
         if cx.node.built_in_store && cx.view.alive.contains(&node) {
@@ -204,7 +217,7 @@ impl Operation for DetachPeer {
         let mut edits = vec![Edit::DeletePeer(node)];
         edits.extend(release(cx, node).await?);
         let mut global = without_master(cx.view, node).unwrap_or_else(|| (*cx.view.global).clone());
-        global.detached.remove(&node);
+        global.without_vote.remove(&node);
         edits.extend((global != *cx.view.global).then_some(Edit::PutGlobal(global)));
         let left = cx.view.others().filter(|peer| peer.id != node).count();
         if left == 0 && cx.view.peers.contains_key(&cx.view.me) {

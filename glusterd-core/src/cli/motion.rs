@@ -4,15 +4,19 @@
 //! `ops/node_empty_copies.rs`. Facts: glusterd-rebalance.c, glusterd-utils.c:12190, :13470 (v10.3).
 
 use super::bricks::PlacedBrick;
-use super::common::{PRE_VALIDATION, all_done, done_here, holders, shown_host, unanswered};
+use super::common::{
+    PRE_VALIDATION, PoolStatus, all_done, done_here, holders, shown_host, unanswered,
+};
 use super::flush::flush_on;
 use super::graphs::facts;
 use super::set::question;
 use crate::health::NodeMount;
+use crate::host::BrickRoot;
 use crate::model::{Brick, DefragStatus, NodeId, Refusal, Task, TaskKind, Volume};
 use crate::ops::{
-    BRICKS_SILENT, BlameEmpty, ExpectBricks, FindRebalance, FindRebalancing, GetBrickRoot,
-    GetOptionFacts, JoiningBricks, MarkBricks, MarkEmpty, NOT_BLAMED, NodeError, PlanContext,
+    BRICKS_SILENT, BlameEmpty, ContactPort, ExpectBricks, FindRebalance, FindRebalancing,
+    GetBrickRoot, GetOptionFacts, JoiningBricks, MarkBricks, MarkEmpty, NOT_BLAMED, NodeError,
+    PlanContext,
 };
 use crate::options::{Needs, NodeFacts};
 use crate::volgen::{Spec, Wire, graph};
@@ -123,12 +127,39 @@ async fn refuse_unblamed(
         if !new.iter().all(is_noted) {
             return Err(Refusal::staged(NOT_BLAMED));
         }
+        let lacks_mark = |root: &Result<BrickRoot, NodeError>| {
+            let ids = root.as_ref().ok().and_then(|root| root.empty.as_ref());
+            ids.is_some_and(|ids| !new.iter().all(|brick| ids.contains(&brick.id)))
+        };
+        let unmarked = copies.clone().zip(&roots).filter(|(_, (_, root))| lacks_mark(root));
+        refuse_out_of_reach(cx, after, unmarked.map(|(copy, _)| copy).collect()).await?;
         let read = copies.zip(&roots).filter(|(_, (_, root))| root.is_ok());
         flush_on(cx, &Vec::from_iter(read.map(|(copy, _)| copy)), &BLAME_FOLDERS).await;
         Ok(())
     };
     let sets = after.bricks.chunks(after.layout.leaf()).map(check);
     futures_util::future::join_all(sets).await.into_iter().collect()
+}
+
+/// A copy that is down or full takes no mark, and that passes. One that runs where this node does not reach it may have files that the
+/// marked copies lack: this node is on the other side of a partition.
+async fn refuse_out_of_reach(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    unmarked: Vec<&Brick>,
+) -> Result<(), Refusal> {
+    for copy in unmarked {
+        let status = PoolStatus::ask(cx, vec![copy.node], volume.name.as_str(), false).await?;
+        let row = status.node(copy.node).and_then(|node| node.brick(copy));
+        let Some(port) = row.filter(|row| row.online).map(|row| row.port) else { continue };
+        if let Ok(None) = cx.ask_here(ContactPort { host: copy.host.clone(), port }).await {
+            return Err(Refusal::staged(format!(
+                "{NOT_BLAMED} Brick {} runs, and this node does not reach it at port {port}. Give the command on a node that reaches all copies.",
+                copy.spec()
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Has clients wait for these bricks when they hear of them. Meanwhile they go on with the bricks that they have.

@@ -3,6 +3,7 @@
 
 use super::decision::risk_line;
 use super::differences::{difference, risk_of_deletion, risks};
+use super::readdressed::{is_readdressed_while_started, renamed_hosts, renamed_snapshots};
 use super::reconcile::{
     Sides, Verdict, has_missed_limits, has_other_session, has_own_binding_option, judge,
     may_be_in_use, sessions_of_stock, taken_options, taken_volume,
@@ -55,7 +56,7 @@ impl Comparison<'_> {
         let volumes = changes.volumes.iter().filter(tells);
         match self.decided {
             None if changes.is_detached => {
-                found.undecided.push(DETACHED.to_owned());
+                found.undecided.push(DETACHED.to_owned() + self.risk_for_foreign(changes).as_str());
                 for changed in volumes {
                     if self.verdict(changed).await? == Verdict::Undecided {
                         found.undecided.push(self.differences(&changed.what));
@@ -64,6 +65,7 @@ impl Comparison<'_> {
                 return Ok(found);
             }
             Some(Side::Service) if changes.is_detached || changes.is_of_other_pool => {
+                found.edits = self.refuse_foreign(changes);
                 return Ok(found);
             }
             _ => {}
@@ -78,9 +80,8 @@ impl Comparison<'_> {
         self.global(changes, op_version, &mut found).await?;
         if changes.is_of_other_pool && !found.undecided.is_empty() {
             let effect = "takes none of the other volumes and peers of these files into the pool";
-            found
-                .undecided
-                .push(OF_OTHER_POOL.to_owned() + risk_line(Side::Service, effect).as_str());
+            let risks = risk_line(Side::Service, effect) + self.risk_for_foreign(changes).as_str();
+            found.undecided.push(OF_OTHER_POOL.to_owned() + risks.as_str());
         }
         let left = changes.left.iter().filter(|_| found.undecided.is_empty());
         for peer in left.filter_map(|id| self.versioned.view.peers.get(id)) {
@@ -114,6 +115,7 @@ impl Comparison<'_> {
         let is_doubtful = |(files, there): (&Arc<Volume>, &Arc<Volume>)| {
             has_missed_limits(files, there)
                 || self.beside.get(name).is_some_and(|it| it.may_revive_session(files, there))
+                || is_readdressed_while_started(files, there)
                 || (files.id != there.id
                     && (self.has_lost_peers || self.backups.volumes.contains(name)))
         };
@@ -211,6 +213,9 @@ impl Comparison<'_> {
                 if changed.is_set_back() {
                     start_anew(&mut volume);
                 }
+                let renames = there.map(|there| renamed_hosts(there, files)).unwrap_or_default();
+                // First: once the volume is taken over, nothing tells of the former names.
+                found.edits.extend(renamed_snapshots(&self.versioned.view, name, &renames));
                 found.edits.push(Edit::TakeVolume(Box::new(volume), *now));
             }
             (Verdict::Older, ..) => {
@@ -287,8 +292,8 @@ impl Comparison<'_> {
         global.rejected.extend(self.rejected);
         let is_settled = found.undecided.is_empty();
         global.rejected.retain(|node| peers.contains_key(node) && !(node == me && is_settled));
-        global.detached.extend(&changes.left);
-        global.detached.retain(|node| peers.contains_key(node));
+        global.without_vote.extend(changes.left.iter().chain(&changes.unbefriended));
+        global.without_vote.retain(|node| peers.contains_key(node));
         found.edits.extend(match taken {
             Some(state) => Some(Edit::TakeGlobal(global, state)),
             None => (global != Global::clone(there)).then_some(Edit::PutGlobal(global)),

@@ -4,6 +4,7 @@
 //! Pure.
 
 use super::decision::risk_line;
+use super::readdressed::is_readdressed_while_started;
 use super::reconcile::IDLE_BARRIER;
 use crate::boot::Side;
 use crate::model::{Brick, Volume};
@@ -34,6 +35,11 @@ pub(super) fn risks(files: &Volume, service: &Volume) -> String {
         if other.is_started() && !kept.is_started() {
             told.push(risk_line(answer, "stops the volume, and its clients fail"));
         }
+    }
+    if is_readdressed_while_started(files, service) {
+        let effect = "gives all nodes and clients the hosts of these files at once. Edit the files of all nodes first, and see that clients \
+                      find these hosts; or undo the edit, and use 'glusterd node rename', which checks that";
+        told.push(risk_line(Side::Files, effect));
     }
     let keys = files.options.iter().chain(service.options.iter()).filter(|it| *it != IDLE_BARRIER);
     let keys = keys.map(|(key, _)| key);

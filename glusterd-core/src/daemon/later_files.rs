@@ -35,6 +35,7 @@ impl Takeover {
                 joined,
                 snapshots,
                 options: self.later_options(view),
+                unbefriended: self.loaded.changes.unbefriended.clone(),
                 ..Changes::default()
             }
         } else {

@@ -307,8 +307,12 @@ impl Takeover {
     ) -> Result<(Vec<Edit>, Vec<String>)> {
         let mut edits = self.unnamed(versioned).await?;
         let coordinator = self.store.coordinator();
-        let op_version = self.identity.op_version.filter(|_| versioned.pool == self.identity.pool);
         let Loaded { view: files, beside, backups, rejected, .. } = &self.loaded;
+        // A node that is probed notes its pool before it writes that pool's op-version and peers.
+        let mut others = versioned.view.others().peekable();
+        let is_of_pool = versioned.pool == self.identity.pool
+            && (others.peek().is_none() || others.any(|it| files.peers.contains_key(&it.id)));
+        let op_version = self.identity.op_version.filter(|_| is_of_pool);
         let has_lost_peers = !changes.left.is_empty();
         let mut comparison = Comparison {
             coordinator,

@@ -5,11 +5,13 @@
 //! nor the limits. So no node's files speak for the pool, and every node adds what its own say: a removal that is through
 //! on one node may have left files on another.
 
+use super::readdressed::renamed_hosts;
 use super::reconcile::{has_missed_limits, sessions_of_stock};
 use crate::mirror::names_digest;
 use crate::model::{Brick, DefragStatus, NodeId, Peer, Task, TaskKind, Volume, VolumeName};
 use crate::store::{Edit, View};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// What a node finds at its start.
 #[derive(Clone, Copy)]
@@ -36,6 +38,14 @@ impl FoundAtStart<'_> {
     /// has the names that this daemon wrote, or where bricks have a name that only the files have for their node. Otherwise the
     /// files may just be behind.
     fn edited_names(&self, there: &View) -> Vec<Edit> {
+        // The service's hosts were decided for, against the same edit in the volumes.
+        let is_refused = |volume: &Arc<Volume>| {
+            let own = self.files.volumes.get(&volume.name);
+            own.is_some_and(|own| !renamed_hosts(volume, own).is_empty())
+        };
+        if there.volumes.values().any(is_refused) {
+            return Vec::new();
+        }
         let knows = |view: &View, brick: &Brick| {
             view.peers.get(&brick.node).map(|peer| peer.hostnames.contains(&brick.host))
         };

@@ -4,7 +4,9 @@
 //! that share a floating address allow binding to foreign ones.
 //! Facts: libglusterfs/src/common-utils.c:3478-3660 (v10.3).
 
+use super::shortage::is_shortage;
 use super::{Command, process};
+use coord_api::connect_from_root_port;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use nix::sys::socket::SockaddrStorage;
@@ -58,6 +60,8 @@ const ADDRESSES_MAX: usize = 8;
 pub enum Contact {
     /// Nothing came back, the name leads nowhere, or there is no way.
     Silent,
+    /// This machine has no descriptor or memory for an attempt.
+    Untried,
     /// The machine is there, and nobody listens at the port.
     Refused,
     /// By this one of its addresses.
@@ -69,7 +73,7 @@ impl Contact {
     pub fn address(self) -> Option<IpAddr> {
         match self {
             Contact::Accepted(address) => Some(address),
-            Contact::Silent | Contact::Refused => None,
+            Contact::Silent | Contact::Untried | Contact::Refused => None,
         }
     }
 }
@@ -99,10 +103,19 @@ pub(super) async fn contact(host: &str, port: u16, has_inet6: bool) -> Contact {
 }
 
 async fn dial(address: IpAddr, port: u16) -> Contact {
-    let connecting = tokio::net::TcpStream::connect((address, port));
+    let connecting = async {
+        match tokio::net::TcpStream::connect((address, port)).await {
+            // A user of this machine can take all ordinary ports towards an address.
+            Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => {
+                connect_from_root_port((address, port).into(), None).await
+            }
+            done => done,
+        }
+    };
     match tokio::time::timeout(CONNECT_BOUND, connecting).await {
         Ok(Ok(_)) => Contact::Accepted(address),
         Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Contact::Refused,
+        Ok(Err(error)) if is_shortage(&error) => Contact::Untried,
         _ => Contact::Silent,
     }
 }

@@ -348,10 +348,10 @@ pub fn mount_dir(path: &str, root: &str) -> String {
     format!("/{}", below.trim_start_matches('/'))
 }
 
-/// Empties and flushes the file that a brick overwrites at each check of its disk. Another process does it: a thread that waits for a
-/// frozen file system would keep the daemon from ending.
+/// Empties and flushes a file beside the brick's own. Not `health_check`: a running brick ends if it reads that back short. Another
+/// process does it: a thread that waits for a frozen file system would keep the daemon from ending.
 pub(super) fn write_probe(brick: &str) -> Command {
-    let file = format!("of={brick}/.glusterfs/health_check");
+    let file = format!("of={brick}/.glusterfs/glusterd-probe");
     Command::new("/bin/dd").args([
         "if=/dev/null",
         &file,

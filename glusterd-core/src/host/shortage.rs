@@ -25,9 +25,7 @@ impl From<ResourceShortage> for io::Error {
 /// The outcome of a call, unless a shortage made it fail.
 pub(super) fn unless_short<T>(outcome: io::Result<T>) -> Result<io::Result<T>, ResourceShortage> {
     match outcome {
-        Err(error) if matches!(error.raw_os_error(), Some(EMFILE | ENFILE | ENOMEM)) => {
-            Err(ResourceShortage(error))
-        }
+        Err(error) if is_shortage(&error) => Err(ResourceShortage(error)),
         known => Ok(known),
     }
 }
@@ -71,4 +69,9 @@ fn count_failure(failures: &mut u64, error: &io::Error) {
     if *failures == QUIET_LOOKS {
         tracing::error!(%error, "work waits until the daemon can open files again");
     }
+}
+
+/// Whether the process or the machine has run out of descriptors or memory.
+pub(super) fn is_shortage(error: &io::Error) -> bool {
+    matches!(error.raw_os_error(), Some(EMFILE | ENFILE | ENOMEM))
 }

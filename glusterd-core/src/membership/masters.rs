@@ -48,7 +48,7 @@ pub fn without(view: &View, node: NodeId) -> Option<Global> {
 
 /// The settings with which a node that leaves the pool goes on alone: the pool's, without what names other members.
 pub fn of_released(view: &View) -> Global {
-    let mut global = Global { detached: Default::default(), ..Global::clone(&view.global) };
+    let mut global = Global { without_vote: Default::default(), ..Global::clone(&view.global) };
     global.options.remove(MASTERS);
     global
 }

@@ -40,7 +40,7 @@ pub struct PartitionWatch {
 /// What the looks so far have found.
 #[derive(Default)]
 struct MissedMembers {
-    /// Of members with a session.
+    /// Since when a member has not answered. It stays when the member loses its session: its bricks may run on.
     since: BTreeMap<NodeId, Instant>,
     /// At the last look. Those without a session count too: they may run stock's daemon, or have lost only the service.
     answering: BTreeSet<NodeId>,
@@ -48,12 +48,20 @@ struct MissedMembers {
     ports: BTreeMap<NodeId, Vec<u16>>,
 }
 
+impl MissedMembers {
+    /// Whether a member that has a session is missed. Others may be off for weeks.
+    fn has_any_with_session(&self, view: &View) -> bool {
+        self.since.keys().any(|node| view.alive.contains(node))
+    }
+}
+
 impl PartitionWatch {
     /// Runs until the store is closed.
     pub async fn run(self) {
         let (mut missed, mut cut_off) = (MissedMembers::default(), BTreeSet::new());
         for round in 0.. {
-            sleep(if missed.since.is_empty() { SAMPLE_PAUSE } else { PAUSE }).await;
+            let is_urgent = missed.has_any_with_session(&self.store.view());
+            sleep(if is_urgent { PAUSE } else { SAMPLE_PAUSE }).await;
             if self.store.health_of_service() == Health::Closed {
                 return;
             }
@@ -68,8 +76,10 @@ impl PartitionWatch {
                 None => missed = MissedMembers::default(),
             }
             let lasting = missed.since.iter().filter(|(_, since)| since.elapsed() >= SILENCE);
-            let found =
+            let mut found =
                 without_vote(&view, lasting.map(|(node, _)| *node).collect(), &missed.answering);
+            // Members without a session are for `reachability.rs`. Those that were cut off stay so, should their sessions return.
+            found.retain(|node| view.alive.contains(node) || cut_off.contains(node));
             if cut_off.is_empty() && !found.is_empty() {
                 let names = Vec::from_iter(
                     found.iter().flat_map(|it| view.peers.get(it)?.hostnames.first()),
@@ -86,7 +96,7 @@ impl PartitionWatch {
 
     async fn look(&self, view: &View, missed: &mut MissedMembers, round: usize) {
         let mut peers = Vec::from_iter(view.others());
-        if missed.since.is_empty() {
+        if !missed.has_any_with_session(view) {
             peers.retain(|peer| view.alive.contains(&peer.id));
             let first = (round * SAMPLE_MAX).checked_rem(peers.len()).unwrap_or(0);
             peers.rotate_left(first);
@@ -96,7 +106,8 @@ impl PartitionWatch {
         let look = async |peer: &Peer| {
             let known = before.ports.get(&peer.id).cloned().unwrap_or_default();
             let asked = async {
-                let is_missed = before.since.contains_key(&peer.id);
+                let is_missed =
+                    before.since.contains_key(&peer.id) && view.alive.contains(&peer.id);
                 if is_missed { (self.brick_ports)(peer.id).await } else { Vec::new() }
             };
             let (is_there, ports) = tokio::join!(self.is_there(view, peer, &known), asked);
@@ -104,14 +115,15 @@ impl PartitionWatch {
         };
         let looks = stream::iter(Vec::from_iter(peers.into_iter().map(look)));
         let found: Vec<_> = looks.buffer_unordered(DIALS_MAX).collect().await;
-        let since = std::mem::take(&mut missed.since);
+        missed.since.retain(|node, _| view.peers.contains_key(node));
         missed.answering.clear();
         for (node, is_there, ports) in found {
             missed.ports.insert(node, ports);
             if is_there {
                 missed.answering.insert(node);
-            } else if view.alive.contains(&node) {
-                missed.since.insert(node, since.get(&node).copied().unwrap_or(begun));
+                missed.since.remove(&node);
+            } else {
+                missed.since.entry(node).or_insert(begun);
             }
         }
     }
@@ -125,11 +137,8 @@ impl PartitionWatch {
         let dials =
             hosts.iter().flat_map(|host| ports.iter().map(|port| self.host.contact(host, *port)));
         let lookups = hosts.iter().map(|host| self.host.last_addresses(host));
-        // A daemon without descriptors finds its own machine silent as well.
-        let own = self.host.contact("127.0.0.1", daemon_port());
-        let (found, addresses, own) = tokio::join!(join_all(dials), join_all(lookups), own);
-        found.iter().any(|contact| contact.address().is_some())
-            || own == Contact::Silent
+        let (found, addresses) = tokio::join!(join_all(dials), join_all(lookups));
+        found.iter().any(|contact| matches!(contact, Contact::Accepted(_) | Contact::Untried))
             || addresses.iter().flatten().all(Vec::is_empty)
     }
 }

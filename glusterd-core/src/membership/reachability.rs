@@ -120,6 +120,10 @@ async fn count(
         .map(|peer| contact(ways.clone(), counted.answerers.clone(), view.me, peer.clone()))
         .collect();
     let found = stream::iter(dials).buffer_unordered(DIALS_MAX).collect::<BTreeMap<_, _>>().await;
+    // The last count stands: this node's own shortage says nothing of the others.
+    if found.values().any(|contact| *contact == Contact::Untried) {
+        return;
+    }
     let (mut up, mut perhaps) = counted.count(&found, Instant::now());
     up.insert(view.me);
     perhaps.extend(&up);

@@ -115,7 +115,7 @@ async fn look(
     {
         Contact::Accepted(address) => address,
         Contact::Refused => return (Presence::Refused, None),
-        Contact::Silent => return (Presence::Silent, None),
+        Contact::Silent | Contact::Untried => return (Presence::Silent, None),
     };
     let limit = AT_ONCE.max(begun.elapsed() * ROUND_TRIPS_MAX);
     let remote = match wait.step(limit, RemoteDaemon::connect_to(at, me, here)).await {

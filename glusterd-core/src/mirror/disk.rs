@@ -20,6 +20,11 @@ pub(super) fn put(path: &Path, text: impl AsRef<[u8]>) -> io::Result<bool> {
     replace(path, text.as_ref(), |_| Ok(()))
 }
 
+/// The same, and a power cut leaves the former text or the new one.
+pub(super) fn put_whole(path: &Path, text: impl AsRef<[u8]>) -> io::Result<bool> {
+    replace(path, text.as_ref(), fs::File::sync_data)
+}
+
 /// The same, and the file survives a power cut from here on.
 pub(super) fn put_synced(path: &Path, text: impl AsRef<[u8]>) -> io::Result<bool> {
     let changed = replace(path, text.as_ref(), fs::File::sync_all)?;

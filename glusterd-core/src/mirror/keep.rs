@@ -147,8 +147,9 @@ impl Mirror {
         self.add_written_states(&digests, is_start);
         let peers = view.others().map(|peer| peer.id).collect();
         let names = view.others().map(|peer| (peer.id, names_digest(peer))).collect();
-        if note.peers != peers || note.names != names {
-            (note.peers, note.names) = (peers, names);
+        let without_vote = &view.global.without_vote;
+        if note.peers != peers || note.names != names || note.without_vote != *without_vote {
+            (note.peers, note.names, note.without_vote) = (peers, names, without_vote.clone());
             self.write_note(note, report);
         }
     }
@@ -168,6 +169,8 @@ impl Mirror {
         let target = trash.join(format!("{}.deleted", id.as_deref().unwrap_or(name.as_str())));
         let gone = report.note(&dir, disk::move_to_trash(&dir, &target)).is_some();
         if gone {
+            // The note forgets the volume next, and may lie on another file system.
+            self.flush_later(&self.work.join("vols"), Ok(true), report);
             report.volumes.insert(name.clone());
         }
         gone

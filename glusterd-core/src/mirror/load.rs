@@ -118,6 +118,9 @@ impl Mirror {
             Peer { id: me, hostnames: vec!["localhost".into()], state: PeerState::Befriended };
         Arc::make_mut(&mut view.peers).insert(me, own);
         let rejected = self.load_peers(&mut view, &mut found, &mut report);
+        let noted = note.without_vote.intersection(&found.peers);
+        Arc::make_mut(&mut view.global).without_vote =
+            noted.chain(&found.unbefriended).copied().collect();
         for name in disk::names(&self.work.join("vols")) {
             let Some(name) = VolumeName::parse(&name) else { continue };
             let dir = self.folder(&name);
@@ -217,6 +220,7 @@ impl Mirror {
             let peer = read.and_then(|text| {
                 let peer = parse::peer(&text).map_err(|error| error.to_string())?;
                 rejected.extend(parse::is_rejected(&text).then_some(peer.id));
+                found.unbefriended.extend((!parse::is_befriended(&text)).then_some(peer.id));
                 Ok(peer)
             });
             let peer = report.note(&folder.join(&name), peer);

@@ -15,6 +15,7 @@
 //! | `snapshot-id=NAME ID` | which snapshot has the name |
 //! | `peer=UUID` | |
 //! | `names=UUID DIGEST` | the names in a peer's file |
+//! | `without-vote=UUID` | server quorum does not wait for this peer, which its file cannot say |
 //! | `trash=TIME` | of the folder by which every daemon deletes volumes; stock's then removes it |
 
 use super::beside_info::{self, quota_text};
@@ -60,6 +61,8 @@ pub(super) struct Note {
     pub peers: BTreeSet<NodeId>,
     /// [`names_digest`] of each peer.
     pub names: BTreeMap<NodeId, u64>,
+    /// [`Global::without_vote`].
+    pub without_vote: BTreeSet<NodeId>,
     pub trash: u64,
     /// Volumes that go on as they were known, against the service's word.
     pub kept: BTreeSet<VolumeName>,
@@ -81,6 +84,8 @@ pub(super) struct Found {
     pub served_as_before: BTreeSet<VolumeName>,
     pub options: Option<FileState>,
     pub peers: BTreeSet<NodeId>,
+    /// Those of them that are not `Peer in Cluster`.
+    pub unbefriended: Vec<NodeId>,
     pub snapshots: BTreeMap<SnapshotName, Uuid>,
     pub trash: u64,
 }
@@ -121,6 +126,8 @@ pub struct Changes {
     pub joined: Vec<NodeId>,
     /// Peers that the files named and do not name any more.
     pub left: Vec<NodeId>,
+    /// Peers that another daemon has not as `Peer in Cluster`.
+    pub unbefriended: Vec<NodeId>,
     /// They name none of those that they named, and have none of the volumes.
     pub is_detached: bool,
     /// They have lost peers and all of the volumes, and have other peers or volumes: the node has begun a life outside of the pool.
@@ -266,7 +273,8 @@ impl Note {
         let is_detached = !self.peers.is_empty() && left.len() == self.peers.len() && !has_own;
         // A daemon that kept no states kept no peers.
         let joined = found.peers.difference(&self.peers).filter(|_| self.options.is_some());
-        let joined = Vec::from_iter(joined.copied());
+        // A detached peer leaves `peers` before its file is removed, and `names` after that.
+        let joined = Vec::from_iter(joined.filter(|it| !self.names.contains_key(it)).copied());
         let has_others = !joined.is_empty() || !found.volumes.is_empty();
         let is_former = |(name, now): (&VolumeName, &FileState)| {
             self.own.contains(name) && self.volumes.get(name).is_none_or(|it| it.state.id == now.id)
@@ -274,7 +282,17 @@ impl Note {
         let is_of_other_pool =
             !left.is_empty() && has_others && !found.volumes.iter().any(is_former);
         let snapshots = self.changed_snapshots(found);
-        Changes { volumes, options, snapshots, joined, left, is_detached, is_of_other_pool }
+        let unbefriended = found.unbefriended.clone();
+        Changes {
+            volumes,
+            options,
+            snapshots,
+            joined,
+            left,
+            unbefriended,
+            is_detached,
+            is_of_other_pool,
+        }
     }
 
     /// Whether another daemon has deleted volumes: stock's removes the folder `trash` then. A folder of
@@ -327,6 +345,9 @@ impl Note {
         for (peer, digest) in &self.names {
             let _ = writeln!(out, "names={peer} {digest:016x}");
         }
+        for peer in &self.without_vote {
+            let _ = writeln!(out, "without-vote={peer}");
+        }
         if self.trash != 0 {
             let _ = writeln!(out, "trash={}", self.trash);
         }
@@ -347,6 +368,7 @@ impl Note {
                 "options" => note.options = written(Uuid::nil(), value),
                 "peer" => note.peers.extend(NodeId::parse(value)),
                 "names" => note.names.extend(names(value)),
+                "without-vote" => note.without_vote.extend(NodeId::parse(value)),
                 "trash" => note.trash = value.parse().unwrap_or(0),
                 _ => {}
             }
@@ -447,6 +469,15 @@ mod tests {
         assert_eq!(noted().changes(&found(&[&volume], 5)).volumes, []);
         volume.options.set("user.mark", "1");
         assert_eq!(noted().changes(&found(&[&volume], 5)).volumes.len(), 1);
+    }
+
+    #[test]
+    fn the_file_of_a_peer_whose_removal_was_cut_short_is_no_probe() {
+        let [leaving, new] = [4, 5].map(|id| NodeId(Uuid::from_u128(id)));
+        let note = Note { peers: BTreeSet::new(), without_vote: [leaving].into(), ..noted() };
+        assert_eq!(Note::parse(&note.text()), note);
+        let found = Found { peers: [leaving, new].into(), ..found(&[&at(8)], 5) };
+        assert_eq!(note.changes(&found).joined, [new]);
     }
 
     #[test]

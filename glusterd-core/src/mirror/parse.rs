@@ -372,6 +372,11 @@ pub fn peer(text: &str) -> Result<Peer, ParseError> {
     Ok(Peer { id, hostnames, state })
 }
 
+/// Whether the peer of this file is `Peer in Cluster`. Stock's daemon counts no other one for server quorum (glusterd-sm.c:1555, v10.3).
+pub fn is_befriended(text: &str) -> bool {
+    text.lines().any(|line| line.trim_end() == "state=3")
+}
+
 /// Whether stock's daemon has the peer of this file as `Peer Rejected`.
 pub fn is_rejected(text: &str) -> bool {
     text.lines().any(|line| line.trim_end() == "state=6")

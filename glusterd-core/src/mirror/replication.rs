@@ -104,11 +104,16 @@ pub fn note_of_folder(work: &str, folder: &str) -> String {
     format!("{work}/coordination/sessions/{folder}")
 }
 
-/// Written before the session's files. `now`: as they are until then, which a crash leaves behind.
+/// Written before the session's files. `now`: as they are until then. A crash leaves that behind, or one of the two files written.
 pub fn note(wanted: &ReplicationSession, now: &ReplicationSession) -> String {
-    let digest = |session| format!("{:016x}\n", digest(&session_text(session)));
-    let (wanted, now) = (digest(wanted), digest(now));
-    if wanted == now { wanted } else { wanted + &now }
+    let mixed =
+        |session: &ReplicationSession, state| ReplicationSession { state, ..session.clone() };
+    let states = [wanted, now, &mixed(wanted, now.state), &mixed(now, wanted.state)];
+    let mut lines = Vec::new();
+    for line in states.map(|it| format!("{:016x}\n", digest(&session_text(it)))) {
+        lines.extend((!lines.contains(&line)).then_some(line));
+    }
+    lines.concat()
 }
 
 /// The session with the state and the settings of its files; `None`: they are lost or damaged.

@@ -1,10 +1,9 @@
 //! Keeps the tree like the cluster view.
 //!
 //! Blocking; one caller at a time. A file is written only when it differs, beside its place and
-//! then renamed over it, so a reader sees the old or the new text. No fsync on the way but for
-//! `glusterd.info` and the peers: the tree is a cache of the coordinator, a restart writes it anew, and waiting for
-//! the disk would slow every command. [`Mirror::sync`] flushes behind the answer what a start reads
-//! while the coordinator is away; volfiles are made again. An empty file counts as missing.
+//! then renamed over it, so a reader sees the old or the new text. Waiting for the disk slows every command, so
+//! it is done only where a power cut would leave an empty file in the place of one that a start needs while the coordinator is away.
+//! [`Mirror::sync`] flushes the rest of these behind the answer. Volfiles are never flushed: `serve` makes an empty one anew.
 //!
 //! Facts: processes.md 12 (layout, delete); libglusterfs/src/store.c (modes, rename) (v10.3).
 
@@ -225,7 +224,27 @@ impl Mirror {
 
     /// Writes a file that a start depends on.
     pub(super) fn put(&self, path: &Path, text: &str, report: &mut Report) {
-        if report.note(path, disk::put(path, text)) == Some(true) {
+        self.flush_later(path, disk::put(path, text), report);
+    }
+
+    /// The same for a file of a volume in `dir` without which that cannot be loaded. A power cut leaves the former state of a volume or
+    /// the new one, and only a volume that is new may be lost.
+    fn put_of_volume(&self, dir: &Path, name: &str, text: &str, report: &mut Report) {
+        let path = dir.join(name);
+        match dir.join("info").exists() {
+            true => self.put_whole(&path, text, report),
+            false => self.put(&path, text, report),
+        }
+    }
+
+    fn put_whole(&self, path: &Path, text: &str, report: &mut Report) {
+        let done = disk::put_whole(path, text);
+        self.flush_later(path, done, report);
+    }
+
+    /// `done`: whether the file or the folder was changed.
+    pub(super) fn flush_later(&self, path: &Path, done: io::Result<bool>, report: &mut Report) {
+        if report.note(path, done) == Some(true) {
             self.unsynced.lock().insert(path.to_owned());
         }
     }
@@ -233,10 +252,10 @@ impl Mirror {
     fn pool_files(&self, written: Option<&View>, view: &View, report: &mut Report) {
         let written = written.filter(|old| old.me == view.me);
         self.identity(written, view, report);
-        let mut put = |name: &str, text: String| self.put(&self.work.join(name), &text, report);
         if written.is_none_or(|old| old.global != view.global) {
-            put("glusterd.upgrade", text::glusterd_upgrade(view.release));
-            put("options", text::options(&view.global));
+            let upgrade = text::glusterd_upgrade(view.release);
+            self.put(&self.work.join("glusterd.upgrade"), &upgrade, report);
+            self.put_whole(&self.work.join("options"), &text::options(&view.global), report);
         }
         for peer in view.others() {
             if written.is_none_or(|old| old.peers.get(&peer.id) != Some(peer)) {
@@ -248,8 +267,13 @@ impl Mirror {
         let stay = |old: &View| old.peers.keys().all(|id| view.peers.contains_key(id));
         if !written.is_some_and(stay) {
             let keep = view.others().map(|peer| peer.id.to_string()).collect();
-            let done = disk::sweep(&self.work.join("peers"), &keep, |_| true);
-            report.note(&self.work.join("peers"), done);
+            // The note forgets the peer next. A file that came back beside it would be taken for a probe.
+            let folder = self.work.join("peers");
+            let swept = disk::sweep(&folder, &keep, |_| true);
+            report.note(
+                &folder,
+                swept.and_then(|any| if any { disk::sync(&folder) } else { Ok(()) }),
+            );
         }
     }
 
@@ -274,7 +298,7 @@ impl Mirror {
         let dir = self.files_of(volume);
         let info = text::info_of(&known(view.release, volume), view.op_version(), view.release);
         let cksum = text::cksum(&info, view.op_version());
-        self.put(&dir.join("info"), &info, report);
+        self.put_of_volume(&dir, "info", &info, report);
         self.put(&dir.join("cksum"), &cksum, report);
         let done = disk::sweep(&dir.join("bricks"), &brick_files(volume), |_| true);
         report.note(&dir.join("bricks"), done);
@@ -292,7 +316,7 @@ impl Mirror {
         report: &mut Report,
     ) {
         let dir = self.files_of(volume);
-        let mut put = |name: String, text: String| self.put(&dir.join(name), &text, report);
+        let mut put = |name: String, text: String| self.put_of_volume(&dir, &name, &text, report);
         for brick in &volume.bricks {
             let port = observed.brick_ports.get(&brick.reference()).copied().unwrap_or(0);
             let name = format!("bricks/{}", text::file_of(&brick.host, &brick.path));
@@ -303,9 +327,10 @@ impl Mirror {
             put(name, text::thin_arbiter(volume, arbiter));
         }
         let progress = observed.progress.as_ref();
-        put("node_state.info".into(), text::node_state(volume.task.as_ref(), progress));
+        let state = text::node_state(volume.task.as_ref(), progress);
+        self.put(&dir.join("node_state.info"), &state, report);
         let port = observed.snapd_port.unwrap_or(0);
-        put("snapd.info".into(), text::snapd_info(port));
+        self.put(&dir.join("snapd.info"), &text::snapd_info(port), report);
     }
 
     /// An empty file whose time tells geo-replication when it was set up: made once, kept as it is.
@@ -331,7 +356,7 @@ impl Mirror {
         for (name, bytes) in files {
             let path = dir.join(name);
             let done = if on { disk::put(&path, bytes) } else { disk::remove(&path) };
-            report.note(&path, done);
+            self.flush_later(&path, done, report);
         }
     }
 

@@ -105,9 +105,10 @@ pub struct Global {
     /// stock's daemon forgets a rejection when it meets this daemon.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub rejected: BTreeSet<NodeId>,
-    /// Members that stock's daemon has detached, and that have not taken part in the pool since.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub detached: BTreeSet<NodeId>,
+    /// Members that stock's daemon did not count for server quorum, and that have not taken part in the pool since: it has detached or
+    /// rejected them, or their probe was never finished.
+    #[serde(default, rename = "detached", skip_serializing_if = "BTreeSet::is_empty")]
+    pub without_vote: BTreeSet<NodeId>,
 }
 
 /// A change of every volume of the pool in one record, however many volumes there are: whoever
@@ -147,7 +148,7 @@ impl Default for Global {
             swept: 0,
             sweeps: Vec::new(),
             rejected: BTreeSet::new(),
-            detached: BTreeSet::new(),
+            without_vote: BTreeSet::new(),
         }
     }
 }

@@ -44,7 +44,8 @@ impl Concerned {
                     nodes.extend(old.into_iter().flat_map(nodes_of));
                     continue;
                 }
-                Edit::PutPeer(_)
+                Edit::RefuseSnapshot(_)
+                | Edit::PutPeer(_)
                 | Edit::DeletePeer(_)
                 | Edit::Release { .. }
                 | Edit::PutUnowned(_)

@@ -2,7 +2,7 @@
 
 use super::patience::TIME_MAX;
 use crate::store::keys::{chunk, read_chunk};
-use coord_api::{Effect, Entry, Key, Retry, Session, Space, Txn, TxnOutcome};
+use coord_api::{Effect, Entry, ErrorKind, Key, Retry, Session, Space, Txn, TxnOutcome};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::time::Duration;
@@ -99,7 +99,7 @@ pub(super) async fn send_messages(
     BTreeSet::new()
 }
 
-/// `false`: what it responses was withdrawn.
+/// `false`: the request that it answers was withdrawn.
 pub(super) async fn send_response(
     session: &dyn Session,
     keys: &[Key],
@@ -141,7 +141,10 @@ async fn write(
         unsure |= error.is_unknown();
         let again = Instant::now() + AGAIN;
         let insists = unsure || insist == Insist::Always;
-        if !insists || error.retry() != Retry::SameHandle || again >= until {
+        // A master of the built-in store whose disk is full gives way to the others within seconds.
+        let may_pass = error.retry() == Retry::SameHandle
+            || (insist == Insist::Always && error.kind == ErrorKind::StorageFull);
+        if !insists || !may_pass || again >= until {
             error.effect = if unsure { Effect::Unknown } else { error.effect };
             return Err(error);
         }
@@ -269,6 +272,8 @@ mod tests {
         let away = || failed(ErrorKind::Unavailable, Effect::None);
         check(vec![lost(), away(), SENT], Some(true)).await;
         check(vec![away(), lost(), SENT], Some(true)).await;
+        let full = |effect| failed(ErrorKind::StorageFull, effect);
+        check(vec![full(Effect::Unknown), full(Effect::None), SENT], Some(true)).await;
         check(vec![lost(), Ok(TxnOutcome::Conflict { failed: None })], Some(false)).await;
         check(vec![away(), failed(ErrorKind::SessionLost, Effect::None)], None).await;
         check((0..10).map(|_| away()).collect(), None).await;

@@ -22,7 +22,7 @@ impl LocalNode {
     pub(super) async fn if_up(&self, name: &str) -> Option<String> {
         // The last address of a name that was given up may be another machine's by now.
         self.host.addresses(name).await.ok()?;
-        (self.host.contact(name, daemon_port()).await != Contact::Silent).then(|| name.to_owned())
+        (self.host.contact(name, daemon_port()).await >= Contact::Refused).then(|| name.to_owned())
     }
 
     /// The address at which the connection was accepted.

@@ -7,7 +7,8 @@
 //! for members, and the very last for this machine.
 //!
 //! A source is a user of this machine, an address, or what one customer gets of IPv6; it also shares calls under
-//! way and bytes held. Users of a member speak from its address: only so many of them are taken for the member.
+//! way and bytes held. Users of a member speak from its address: only so many of them are taken for the member, and they are another
+//! source than its daemon, which calls from root's ports.
 
 use super::ListenerLimits;
 use super::budget::Budget;
@@ -35,7 +36,12 @@ const FREE_BYTES: usize = 4 << 10;
 /// The same for callers on the unix socket, in each direction.
 const FREE_BYTES_UNIX: usize = 16 << 10;
 
-/// A source: a user of this machine, or else an address.
+/// Of all bytes, what is set apart for the one answer that each remote source has for certain: a share of four.
+const RESERVE: usize = 4;
+/// The user whom a member's calls from ports below 1024 count for.
+const ROOT: u32 = 0;
+
+/// A source: a user of this machine, root of a member, or else an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallerGroup(Origin, Option<u32>, Option<IpAddr>);
 
@@ -67,7 +73,10 @@ pub struct Shares {
     /// Records and what becomes of them.
     pub requests: Budget,
     pub answers: Budget,
+    /// Calls under way, but for commands.
     pub calls: Arc<Semaphore>,
+    /// The same of commands, which run one at a time: questions for volfiles and ports must not wait behind them.
+    pub queued_commands: Arc<Semaphore>,
     /// Commands that run for the source at a time.
     pub commands: Arc<Semaphore>,
 }
@@ -108,6 +117,8 @@ pub struct Admission {
     foreign: Shares,
     members: Shares,
     own: Shares,
+    /// Answers that nobody reads can use up what a kind of sources has.
+    reserve: Budget,
 }
 
 /// One connection's place; free again when dropped.
@@ -128,6 +139,7 @@ impl Admission {
             requests: Budget::new(limits.bytes, free_requests),
             answers: Budget::new(limits.bytes, free_answers),
             calls: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)),
+            queued_commands: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)),
             commands: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)),
         };
         Arc::new(Admission {
@@ -136,6 +148,7 @@ impl Admission {
             foreign: shares(FREE_BYTES, 0),
             members: shares(FREE_BYTES, 0),
             own: shares(FREE_BYTES_UNIX, FREE_BYTES_UNIX),
+            reserve: Budget::new(limits.bytes / RESERVE, 0),
         })
     }
 
@@ -151,7 +164,9 @@ impl Admission {
         let mut seats = self.seats.lock();
         let is_root = peer.address().is_some_and(|address| is_root_port(address.port()));
         let of_member = self.limits.connections / MEMBER_CONNECTIONS;
-        if source.0 == Origin::Member && !is_root && seats.sources.count(source) >= of_member {
+        if source.0 == Origin::Member && is_root {
+            source.1 = Some(ROOT);
+        } else if source.0 == Origin::Member && seats.sources.count(source) >= of_member {
             source.0 = Origin::Foreign;
         }
         let origin = source.0;
@@ -193,8 +208,9 @@ impl Admission {
         };
         Shares {
             requests: all.requests.part(self.limits.bytes / sources),
-            answers: all.answers.part(self.limits.bytes / sources),
+            answers: all.answers.part(self.limits.bytes / sources).with_reserve(&self.reserve),
             calls: Arc::new(Semaphore::new(self.limits.calls)),
+            queued_commands: Arc::new(Semaphore::new(self.limits.calls)),
             commands: Arc::new(Semaphore::new(1)),
         }
     }
@@ -315,6 +331,7 @@ impl Drop for ConnectionSlot {
 mod tests {
     use super::*;
     use crate::serve::budget::Charge;
+    use futures_util::FutureExt;
 
     fn tcp(address: &str) -> ConnectionPeer {
         ConnectionPeer::Tcp((address.parse::<IpAddr>().unwrap(), 1000).into())
@@ -364,6 +381,32 @@ mod tests {
         drop((own, members, strangers));
         let seats = all.seats.lock();
         assert!(seats.count == 0 && seats.groups.is_empty() && seats.sites.by_count.is_empty());
+    }
+
+    #[test]
+    fn answers_that_nobody_reads_leave_one_to_each_source() {
+        let all = places(80);
+        let bytes = ListenerLimits::default().bytes;
+        let enter = |from: &str| fill(&all, from, Origin::Foreign, 1)[0].shares.clone();
+        let take = |source| enter(&format!("10.0.0.{source}")).answers.wait(bytes).now_or_never();
+        let _unread = Vec::from_iter((1..=SOURCES).map(|source| take(source).unwrap()));
+        let mount = enter("10.0.1.1");
+        let volfile = || mount.answers.wait(30_000).now_or_never();
+        let first = volfile();
+        assert!(first.is_some() && volfile().is_none());
+        drop(first);
+        assert!(volfile().is_some());
+    }
+
+    #[test]
+    fn the_daemon_of_a_member_shares_no_turns_with_its_users() {
+        let all = places(80);
+        let enter = |port| {
+            let peer = ConnectionPeer::Tcp(([10, 0, 0, 1], port).into());
+            all.enter(peer, Origin::Member).unwrap()
+        };
+        let (daemon, user) = (enter(1000), enter(40_000));
+        assert!(!Arc::ptr_eq(&daemon.shares, &user.shares));
     }
 
     #[test]

@@ -3,7 +3,8 @@
 //! A connection holds a little for nothing, so that ordinary calls always get through; what is above
 //! comes out of one purse. Reading never waits for the purse (the connection that asks for more than there
 //! is gets closed), writing waits until others have been written. A part of a purse can be set apart for
-//! some of its users: they cannot empty it for the others.
+//! some of its users: they cannot empty it for the others. Several such parts together can, so each may also have one small
+//! charge at a time out of a reserve.
 
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -19,6 +20,9 @@ pub struct Exhausted;
 /// A dictionary in memory against its bytes on the wire: many small pairs.
 const DECODED: usize = 8;
 
+/// The largest charge out of a reserve: a volfile of some hundred bricks. It takes 512 sources to use up 128 MiB.
+const RESERVED_BYTES_MAX: usize = 256 << 10;
+
 /// The purse. Clones share it.
 #[derive(Debug, Clone)]
 pub struct Budget {
@@ -27,6 +31,14 @@ pub struct Budget {
     total: u32,
     /// Bytes that are not charged.
     free: usize,
+    reserve: Option<Reserve>,
+}
+
+#[derive(Debug, Clone)]
+struct Reserve {
+    /// One permit.
+    turn: Arc<Semaphore>,
+    purse: Arc<Budget>,
 }
 
 /// What is held, at every level alike; gives it back when dropped.
@@ -34,20 +46,32 @@ pub struct Budget {
 pub struct Charge {
     held: Vec<OwnedSemaphorePermit>,
     free: usize,
+    _turn_at_reserve: Option<OwnedSemaphorePermit>,
 }
 
 impl Budget {
     /// `free`: bytes that each holder has for nothing.
     pub fn new(bytes: usize, free: usize) -> Budget {
         let total = u32::try_from(bytes / UNIT_BYTES).unwrap_or(u32::MAX);
-        Budget { levels: vec![Arc::new(Semaphore::new(total as usize))], total, free }
+        Budget {
+            levels: vec![Arc::new(Semaphore::new(total as usize))],
+            total,
+            free,
+            reserve: None,
+        }
     }
 
     /// A part of this purse: what is taken from it is taken from the whole as well.
     pub fn part(&self, bytes: usize) -> Budget {
         let own = Budget::new(bytes, self.free);
         let levels = own.levels.into_iter().chain(self.levels.iter().cloned()).collect();
-        Budget { levels, total: own.total.min(self.total), free: self.free }
+        Budget { levels, total: own.total.min(self.total), free: self.free, reserve: None }
+    }
+
+    /// The same, and [`Budget::wait`] takes one small charge at a time out of `purse` rather than wait.
+    pub fn with_reserve(self, purse: &Budget) -> Budget {
+        let (turn, purse) = (Arc::new(Semaphore::new(1)), Arc::new(purse.clone()));
+        Budget { reserve: Some(Reserve { turn, purse }), ..self }
     }
 
     /// What a call of `bytes` holds while it is worked on. One that is allowed by its size alone is not
@@ -77,7 +101,20 @@ impl Budget {
 
     /// Waits for `bytes`; more than there is in all counts as all there is.
     pub async fn wait(&self, bytes: usize) -> Charge {
-        let mut charge = Charge { held: Vec::new(), free: self.free };
+        let reserved = async {
+            let reserve = self.reserve.as_ref().filter(|_| bytes <= RESERVED_BYTES_MAX)?;
+            let turn = reserve.turn.clone().acquire_owned().await.ok();
+            Some(Charge { _turn_at_reserve: turn, ..reserve.purse.take(bytes).await })
+        };
+        tokio::select! {
+            biased;
+            charge = self.take(bytes) => charge,
+            Some(charge) = reserved => charge,
+        }
+    }
+
+    async fn take(&self, bytes: usize) -> Charge {
+        let mut charge = Charge { free: self.free, ..Charge::default() };
         let units = charge.units_for(bytes).min(self.total);
         if units > 0 {
             for level in &self.levels {
@@ -93,7 +130,7 @@ impl Charge {
     pub fn split(&mut self, bytes: usize) -> Charge {
         let wanted = self.units_for(bytes).min(self.units()) as usize;
         let held = self.held.iter_mut().filter_map(|held| held.split(wanted)).collect();
-        Charge { held, free: self.free }
+        Charge { held, free: self.free, ..Charge::default() }
     }
 
     /// Gives back what is not needed for `bytes`.

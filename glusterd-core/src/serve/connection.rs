@@ -249,7 +249,11 @@ impl RecordReceiver {
                 let origin = self.connection.origin();
                 let gate = row.gate(origin).clone();
                 let commands = row.is_remote_command(origin).then(|| self.shares.commands.clone());
-                let (slots, turns) = (self.slots.clone(), self.shares.calls.clone());
+                let turns = match commands {
+                    Some(_) => self.shares.queued_commands.clone(),
+                    None => self.shares.calls.clone(),
+                };
+                let slots = self.slots.clone();
                 let slot = slots.acquire_owned().await.expect("slots are never closed");
                 let source_turn = turns.acquire_owned().await.expect("turns are never closed");
                 let (connection, answers) = (self.connection.clone(), self.answers.clone());

@@ -84,8 +84,10 @@ impl Commands {
         ReplaceFlags { yes, force }: ReplaceFlags,
     ) -> Result<NodeReplacement, Refusal> {
         let view = self.engine.store().view();
-        let needed =
-            member(&view, old).and_then(|it| why_service_needs(&view, self.engine.node_info(), it));
+        let needed = match member(&view, old) {
+            Some(node) => why_service_needs(&view, self.engine.node_info(), node).await,
+            None => None,
+        };
         let ReplacementPlan { mut steps, obstacle } = plan(&view, old, new, needed)?;
         refuse_other_network(&view, old, new).await?;
         // A name that is mistyped must not pass for that of a node that has been replaced: the node would be switched off next.

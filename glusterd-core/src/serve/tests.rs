@@ -18,6 +18,7 @@ use futures_util::{StreamExt, future};
 use proptest::prelude::*;
 use std::fs;
 use std::io;
+use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -141,15 +142,18 @@ impl TestServer {
     }
 
     /// Over TCP, to a listener that takes everybody for `origin`.
-    async fn stream_from(&self, origin: Origin, limits: ListenerLimits) -> tokio::net::TcpStream {
+    async fn stream_from(&self, origin: Origin, limits: ListenerLimits) -> TcpStream {
+        TcpStream::connect(self.listen(origin, self.programs(), limits).await).await.unwrap()
+    }
+
+    async fn listen(&self, origin: Origin, table: Table, limits: ListenerLimits) -> SocketAddr {
         let bind_address = Some("127.0.0.1".to_owned());
         let endpoint = TcpEndpoint { bind_address, port: 0, ..TcpEndpoint::default() };
         let listener = Listener::tcp(endpoint, Arc::new(Plain)).await.unwrap();
         let listener = listener.knowing(Arc::new(move |_, _| origin.into()));
         let address = (std::net::Ipv4Addr::LOCALHOST, listener.port().unwrap());
-        let table = Arc::new(self.programs());
-        listener.serve(table, self.connections.clone(), limits, self.stop.clone());
-        tokio::net::TcpStream::connect(address).await.unwrap()
+        listener.serve(Arc::new(table), self.connections.clone(), limits, self.stop.clone());
+        address.into()
     }
 
     async fn stream(&self) -> UnixStream {
@@ -592,20 +596,32 @@ impl Program for SlowCommand {
     }
 }
 
+/// The mounts of a machine ask for ports from the same address as its users.
+#[tokio::test]
+async fn commands_that_wait_hold_up_no_other_call_of_their_source() {
+    let server = TestServer::plain().await;
+    let slow = Arc::new(SlowCommand { gate: Semaphore::new(0), begun: AtomicUsize::new(0) });
+    let sample = Sample { gate: server.gate.clone(), disconnected: Arc::default() };
+    let table = Table::new(vec![slow, Arc::new(sample)]);
+    let address = server.listen(Origin::Member, table, ListenerLimits::default()).await;
+    let mut greedy = TcpStream::connect(address).await.unwrap();
+    let commands = (0..200).flat_map(|xid| call(xid, ProgramId::CLI, 1, b""));
+    greedy.write_all(&Vec::from_iter(commands)).await.unwrap();
+    let client = Client::connect(&Endpoint::Tcp(address), PATIENCE).await.unwrap();
+    for _ in 0..10 {
+        assert_eq!(echo(&client, "a port").await, "a port");
+    }
+}
+
 /// Whoever hangs up and comes again is the same source: its next command waits, and rests as long as the first one took.
 #[tokio::test]
 async fn a_command_keeps_its_sources_turn_without_a_connection() {
     const MOMENT: Duration = Duration::from_millis(300);
     let server = TestServer::plain().await;
     let slow = Arc::new(SlowCommand { gate: Semaphore::new(0), begun: AtomicUsize::new(0) });
-    let bind_address = Some("127.0.0.1".to_owned());
-    let endpoint = TcpEndpoint { bind_address, port: 0, ..TcpEndpoint::default() };
-    let listener = Listener::tcp(endpoint, Arc::new(Plain)).await.unwrap();
-    let listener = listener.knowing(Arc::new(|_, _| Origin::Foreign.into()));
-    let address = (std::net::Ipv4Addr::LOCALHOST, listener.port().unwrap());
-    let (table, limits) = (Arc::new(Table::new(vec![slow.clone()])), ListenerLimits::default());
-    listener.serve(table, server.connections.clone(), limits, server.stop.clone());
-    let connect = async || Client::connect(&Endpoint::Tcp(address.into()), PATIENCE).await.unwrap();
+    let table = Table::new(vec![slow.clone()]);
+    let address = server.listen(Origin::Foreign, table, ListenerLimits::default()).await;
+    let connect = async || Client::connect(&Endpoint::Tcp(address), PATIENCE).await.unwrap();
     let give = |client: Client| {
         tokio::spawn(async move { client.call(ProgramId::CLI, 1, b"", PATIENCE).await.map(drop) })
     };

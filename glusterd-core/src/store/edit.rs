@@ -34,6 +34,8 @@ pub enum Edit {
     PutSnapshot(Box<VolumeSnapshot>),
     /// As its files say.
     TakeSnapshot(Box<VolumeSnapshot>),
+    /// A snapshot in a node's files that is not of this pool: it counts as taken over, and is not.
+    RefuseSnapshot(Box<VolumeSnapshot>),
     DeleteSnapshot(SnapshotName),
     /// The same without its bricks' snapshots: another daemon has removed them, or restored a volume from them.
     ForgetSnapshot(SnapshotName),

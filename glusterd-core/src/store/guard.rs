@@ -110,7 +110,7 @@ fn written(pool: Pool, txn: Txn, versioned: &VersionedView, edit: &Edit, swept: 
         Edit::TakeVolume(volume, state) => Some((pool.taken(&volume.name), *state)),
         Edit::TakeGlobal(_, state) => Some((pool.taken_options(), *state)),
         // Of nodes that have the same files, one may come when it has been deleted again.
-        Edit::TakeSnapshot(snapshot) => {
+        Edit::TakeSnapshot(snapshot) | Edit::RefuseSnapshot(snapshot) => {
             let state = FileState { id: snapshot.id, version: 0, digest: 0 };
             Some((pool.taken(&snapshot.volume.name), state))
         }
@@ -148,6 +148,7 @@ fn written(pool: Pool, txn: Txn, versioned: &VersionedView, edit: &Edit, swept: 
         }
         // The marker of deletions says so, and nothing else.
         Edit::NoteDeleted(..) => return txn,
+        Edit::RefuseSnapshot(_) => return txn,
         Edit::Adopt(adoption) => return adopted(pool, txn, adoption),
         Edit::Release { node, to, global } => {
             let (record, global) =

@@ -201,6 +201,7 @@ fn differences(view: &View, edit: &Edit) -> Vec<Difference> {
         }
         Edit::PutSnapshot(_)
         | Edit::TakeSnapshot(_)
+        | Edit::RefuseSnapshot(_)
         | Edit::NoteDeleted(..)
         | Edit::PutUnowned(_)
         | Edit::DeleteUnowned(_)

@@ -196,10 +196,10 @@ impl View {
         up.iter().filter(|node| self.has_vote(**node)).count() >= self.server_quorum()
     }
 
-    /// Server quorum does not wait for a member that stock's daemon has detached, while it is away and has no bricks.
+    /// Server quorum does not wait for a member that stock's daemon did not count, while it is away and has no bricks.
     fn has_vote(&self, node: NodeId) -> bool {
         node == self.me
-            || !self.global.detached.contains(&node)
+            || !self.global.without_vote.contains(&node)
             || self.alive.contains(&node)
             || self.volumes.values().any(|volume| volume.local_bricks(node).next().is_some())
     }

@@ -138,7 +138,14 @@ impl Supervisor {
         let tried = &bricks[..bricks.len().min(DISKS_TRIED_MAX)];
         for (at, (volume, brick)) in tried.iter().enumerate() {
             let (host, path) = (self.host.clone(), brick.path.clone());
-            let look = async move { drop(host.brick_usage(&path, 1).await) };
+            let is_written = volume.snapshot.is_none();
+            let look = async move {
+                drop(host.brick_usage(&path, 1).await);
+                // A frozen disk answers that, and so may one that hangs, from the cache.
+                if is_written {
+                    host.probe_disk(&path).await;
+                }
+            };
             let disk = format!("usage of {}", disk_of(volume, brick));
             let bound = if at + 1 == tried.len() { LAST_DISK_TIMEOUT } else { DISK_LOOK_TIMEOUT };
             if self.disk_reads.within(disk, bound, look).await.is_some() {

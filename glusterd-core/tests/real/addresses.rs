@@ -1,7 +1,10 @@
 //! Nodes with several addresses: of both families, or several on one network.
 
+use super::arrival::{bricks, with_volume};
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::must;
+use super::lost_records::change;
+use super::lost_settings::holds;
 use super::sandbox::STOCK;
 use super::writer::Writer;
 
@@ -176,6 +179,34 @@ fn works_at_the_other_addresses(field: &Field) {
 #[test]
 fn addresses_that_are_edited_in_the_files_count() {
     works_at_the_other_addresses(&with_other_addresses(Backend::Etcd, 3));
+}
+
+/// A public script does this on one node after the other, beside mounts. Given twice, its edit makes names that lead nowhere.
+#[test]
+fn names_that_are_edited_node_by_node_wait_until_somebody_says_so() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    with_volume(&field);
+    field.agree(&[1, 2, 3]).unwrap();
+    let name = "sed -E 's/node[1-3]$/& &.site/' /run/hosts > /run/h && cat /run/h > /run/hosts";
+    field.all().map(|node| field.node(node)).chain([&field.client]).for_each(|it| must(it, name));
+    let (ran, writer) = (bricks(&field), Writer::begin(&field.client));
+    let edit = r"cd /var/lib/glusterd; other='s/node[1-3]/&.site/g'; find vols peers -type f -exec sed -i $other {} +; \
+                 for file in $(find vols -name '*node[1-3]*'); do mv $file $(echo $file | sed $other); done";
+    for node in field.all() {
+        field.node(node).end("TERM");
+        must(field.node(node), edit);
+        field.start(node);
+        holds(&field, node, &["coordinator keep"]);
+    }
+    let told = field.node(3).sh("glusterd coordinator keep files --yes 2>&1");
+    assert!(told.exit != 0 && told.out.contains("glusterd node rename"), "{told:?}");
+    must(field.node(3), "glusterd coordinator keep files --yes --force");
+    field.all().for_each(|node| change(&field, node, &format!("volume set a user.mark {node}")));
+    for shown in ["volume info", "pool list"].map(|line| field.must(1, line)) {
+        assert!(shown.contains("node2.site") && !shown.contains(".site.site"), "{shown}");
+    }
+    assert_eq!(bricks(&field), ran);
+    writer.end(&field.client);
 }
 
 /// The fourth node is no master, and has no brick that would tell it its own address.

@@ -308,6 +308,7 @@ fn a_leader_with_a_full_disk_is_named_and_holds_up_nobody() {
     (1..=3).for_each(|node| field.start(node));
     field.must(1, "peer probe node2");
     field.must(1, "peer probe node3");
+    field.await_masters();
     field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v");
     finds(field.node(2), &[], 0);
     field.node(1).sh(&format!("cat /dev/zero > {work}/filler"));

@@ -187,6 +187,23 @@ fn a_brick_gets_no_second_process_while_a_shared_one_stalls() {
     });
 }
 
+/// On 11 a brick that stays has to load its volfile before another one leaves. `frozen` is the first of these by name.
+#[test]
+fn a_brick_leaves_a_process_beside_one_whose_disk_is_frozen() {
+    let field = multiplexed(&["stays", "v"]);
+    let node = field.node(1);
+    must(node, OWN_DISK);
+    field.must(1, "volume create frozen node1:/srv/b/disk/b force");
+    field.must(1, "volume start frozen");
+    field.mount("stays");
+    let _thaw = Thaw(node);
+    must(node, "fsfreeze --freeze /mnt/m");
+    field.must(1, "volume stop v");
+    let write = "umount /mnt/m && mount -t glusterfs node2:/stays /mnt/m && for n in $(seq 20); do echo $n > /mnt/m/f$n || exit; done";
+    let written = field.client.sh_within(std::time::Duration::from_secs(30), write);
+    assert_eq!(written.exit, 0, "{written:?}");
+}
+
 /// The shared process would wait for that disk with a lock that all its clients need.
 #[test]
 fn a_brick_on_a_frozen_disk_keeps_no_client_from_the_other_volumes() {
@@ -201,7 +218,7 @@ fn a_brick_on_a_frozen_disk_keeps_no_client_from_the_other_volumes() {
     must(node, "fsfreeze --freeze /mnt/m");
     let mut start = node.spawn("gluster volume start frozen force");
     field.until("a brick waits for the disk", SETTLE, |_| {
-        node.sh("ps -eLo stat,args | grep -q -E '^D.*(glusterfsd|health_check)'").exit == 0
+        node.sh("ps -eLo stat,args | grep -q -E '^D.*(glusterfsd|glusterd-probe)'").exit == 0
     });
     let write = "mount -t glusterfs node2:/v /mnt/m && for n in $(seq 20); do echo $n > /mnt/m/f$n || exit; done";
     let written = field.client.sh_within(std::time::Duration::from_secs(30), write);

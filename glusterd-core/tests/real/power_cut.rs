@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use super::arrival::bricks;
 use super::dice::{Random, setting};
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::must;
@@ -125,6 +126,39 @@ fn power_cuts_lose_nothing_that_was_answered() {
         answered.check(&field, &after);
         println!("{after}: all is there");
     }
+}
+
+/// etcd stays away after the cut. `before`: what each node does between the last change and the cut.
+fn check_serves_from_files(before: &str) {
+    let field = on_own_disks(Plan::of(Backend::Etcd, 3));
+    field.await_other_service();
+    field.form_pool(3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.agree(&NODES).unwrap();
+    NODES.iter().for_each(|node| must(field.node(*node), "sync -f /mnt/lib /mnt/bricks"));
+    field.must(1, "volume set v diagnostics.latency-measurement on");
+    field.each(&NODES, |node| must(field.node(node), before));
+    field.cut_off_service();
+    cut_everywhere(&field);
+    field.each(&NODES, |node| field.start(node));
+    field.until("the bricks run", SETTLE, |field| bricks(field).iter().all(|it| !it.is_empty()));
+    field.mount("v");
+    must(&field.client, "echo after > /mnt/m/file");
+}
+
+/// By then the daemon has flushed the folder, and so the names of the volfiles without their texts.
+#[test]
+fn volfiles_that_a_cut_has_emptied_keep_no_volume_down() {
+    check_serves_from_files("sleep 3");
+}
+
+/// Another program flushes the file system's log before the daemon would flush anything.
+#[test]
+fn a_cut_right_after_a_change_keeps_no_volume_down() {
+    check_serves_from_files(
+        "kill -KILL $(cat /run/glusterd.pid); touch /mnt/lib/other; sync /mnt/lib/other; xfs_io -x -c shutdown /mnt/lib",
+    );
 }
 
 /// A started volume whose files are on the disks, and that nobody mounts. `script` makes the files.

@@ -6,6 +6,7 @@ use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::must;
 use super::lost_records::change;
 use super::lost_settings::{choose, holds, named};
+use super::network::hold;
 use super::writer::Writer;
 use std::thread::sleep;
 use std::time::Duration;
@@ -77,14 +78,19 @@ fn takeovers_in_two_services_stop_when_they_find_each_other() {
     writer.end(&field.client);
 }
 
-/// The third node has no brick of the volume, and decides between the two copies.
-#[test]
-fn server_quorum_ends_a_brick_that_is_cut_off_from_the_nodes_alone() {
+/// The third node has no brick of the mounted volume, and decides between the two copies.
+fn with_server_quorum() -> Field {
     let field = Field::pool(Plan { session_ttl_s: 4, ..Plan::of(Backend::Etcd, 3) }, 3);
     field.must(1, "volume create q replica 2 node{1,2}:/srv/b/q force");
     field.must(1, "volume set q cluster.server-quorum-type server");
     field.must(1, "volume start q");
     field.mount("q");
+    field
+}
+
+#[test]
+fn server_quorum_ends_a_brick_that_is_cut_off_from_the_nodes_alone() {
+    let field = with_server_quorum();
     let (ran, writer) = (bricks(&field), Writer::begin(&field.client));
     field.close_port(24007);
     sleep(Duration::from_secs(45));
@@ -100,6 +106,58 @@ fn server_quorum_ends_a_brick_that_is_cut_off_from_the_nodes_alone() {
     field.until("it is back", SETTLE, |field| !bricks(field)[1].is_empty());
     assert_eq!(bricks(&field)[0], ran[0]);
     writer.end(&field.client);
+}
+
+/// The first node loses etcd during the partition, and its brick runs on beside the third node.
+#[test]
+fn a_brick_that_is_cut_off_stays_down_when_the_other_copys_node_loses_its_session() {
+    let field = with_server_quorum();
+    let ran = bricks(&field);
+    field.cut_off_from_nodes(2);
+    field.until("the minority's brick ends", SETTLE, |field| bricks(field)[1].is_empty());
+    field.close_port_from(1, 2379);
+    field.until("the session ends", SETTLE, |field| field.connected(2) == 1);
+    sleep(Duration::from_secs(15));
+    assert_eq!(bricks(&field), [ran[0].as_str(), "", ""], "{}", field.logs());
+    field.heal();
+    field.until("it is back", SETTLE, |field| !bricks(field)[1].is_empty());
+}
+
+const TAKE_PORTS: &str = "
+import threading
+held, targets = [], [('node1', 24007), ('node3', 24007), ('node1', port_of('node1', '/srv/b/q'))]
+def take():
+    while True:
+        for host, port in targets:
+            try:
+                held.append(connect(host, port=port))
+            except OSError:
+                time.sleep(0.002)
+threading.Thread(target=take, daemon=True).start()
+";
+
+/// The range of ports is narrowed, so that it takes few connections.
+#[test]
+fn a_user_who_takes_the_ports_towards_the_members_ends_no_brick() {
+    let field = with_server_quorum();
+    let ran = bricks(&field);
+    must(field.node(2), "echo 40000 40099 > /proc/sys/net/ipv4/ip_local_port_range");
+    hold(field.node(2), TAKE_PORTS);
+    sleep(Duration::from_secs(50));
+    assert_eq!(bricks(&field), ran, "{}", field.logs());
+}
+
+#[test]
+fn a_node_that_is_cut_off_does_not_note_a_new_copy_on_its_own_one_alone() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    field.must(1, "volume create a replica 2 node{1,2}:/srv/b/a force");
+    field.must(1, "volume start a");
+    field.cut_off_from_nodes(2);
+    let add = "volume add-brick a replica 3 node3:/srv/b/a force";
+    let told = field.gluster(2, add);
+    assert!(told.exit != 0 && told.err.contains("does not reach it"), "{told:?}");
+    field.heal();
+    change(&field, 2, add);
 }
 
 #[test]
@@ -237,6 +295,11 @@ fn a_node_with_a_brick_of_the_service_is_not_detached_unasked() {
     let replaced = field.node(1).sh("glusterd node replace node2 node4 --yes 2>&1").out;
     assert!(replaced.contains("brick of the coordination service"), "{replaced}");
     assert_eq!(field.connected(1), 3);
-    field.must(1, "peer detach node4");
-    field.must(1, "peer detach node2 force");
+    field.node(3).end("TERM");
+    field.until("it is away", SETTLE, |field| field.connected(1) == 2);
+    let replaced = field.node(1).sh("glusterd node replace node3 node4 --yes 2>&1").out;
+    assert!(replaced.contains("brick of the coordination service"), "{replaced}");
+    field.start(3);
+    change(&field, 1, "peer detach node4");
+    change(&field, 1, "peer detach node2 force");
 }

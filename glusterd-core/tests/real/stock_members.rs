@@ -1,5 +1,6 @@
 //! A pool goes back to stock's daemon, nodes are detached and probed there, and ours is installed again with what it had left.
 
+use super::arrival::{start_stock, with_volume};
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::must;
 use super::lost_records::change;
@@ -63,6 +64,27 @@ fn server_quorum_does_not_wait_for_a_node_that_stock_has_detached() {
     field.must(1, "peer detach node3 force");
 }
 
+/// Two machines that are long gone are in the files as `Peer Rejected` and `Accepted peer request`. The last start is without etcd.
+#[test]
+fn server_quorum_does_not_wait_for_peers_that_stock_did_not_count() {
+    let field = Field::new(Plan { session_ttl_s: 4, ..Plan::of(Backend::Etcd, 3) });
+    start_stock(&field);
+    with_volume(&field);
+    field.must(1, "volume set a cluster.server-quorum-type server");
+    let leftovers = "for state in 4 6; do id=00000000-0000-4000-8000-00000000000$state; \
+        printf 'uuid=%s\\nstate=%s\\nhostname1=10.9.8.%s\\n' $id $state $state > /var/lib/glusterd/peers/$id; done";
+    field.all().for_each(|node| must(field.node(node), leftovers));
+    let ran = bricks(&field, &[1, 2]);
+    install_ours(&field, &[1, 2, 3]);
+    change(&field, 1, "volume set a user.mark 1");
+    field.cut_power(3);
+    field.cut_off_service();
+    field.node(1).end("TERM");
+    field.start(1);
+    sleep(Duration::from_secs(55));
+    assert_eq!(bricks(&field, &[1, 2]), ran, "{}", field.logs());
+}
+
 /// The built-in store still has the second node's last session.
 #[test]
 fn a_pool_that_stock_has_shrunk_to_one_node_keeps_its_brick() {
@@ -118,6 +140,25 @@ fn detached_nodes_that_have_formed_a_pool_delete_no_volume() {
 #[test]
 fn a_detached_nodes_volume_does_not_replace_one_of_its_name() {
     check_apart(Backend::Local, &[3], "a");
+}
+
+/// The third node was detached, and has made a pool with the fourth one. It is to be a member of the first pool again.
+#[test]
+fn volumes_that_keep_service_has_left_out_stay_out_after_a_restart() {
+    let field = back_at_stock(Backend::Etcd, 4, 3, "1,2");
+    change(&field, 1, "peer detach node3");
+    ["peer probe node4", "volume create w node4:/srv/b/w force", "volume start w"]
+        .iter()
+        .for_each(|it| change(&field, 3, it));
+    field.cut_power(4);
+    install_ours(&field, &[1, 2, 3]);
+    is_asked(&field, 3, "keep service");
+    must(field.node(3), "glusterd coordinator keep service --yes --force");
+    field.agree(&[1, 2, 3]).unwrap();
+    field.node(3).end("TERM");
+    field.start(3);
+    change(&field, 3, "volume set a user.mark 3");
+    assert_eq!(field.must(1, "volume list"), "a\n");
 }
 
 /// The third node has gone into a pool with the fourth one, where a volume has the name of the former pool's.

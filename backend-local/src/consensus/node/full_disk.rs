@@ -21,7 +21,9 @@ pub async fn run(node: Weak<RaftNode>, dir: PathBuf) {
         let Some(node) = node.upgrade().filter(|node| !node.is_stopping()) else { return };
         let last = last.map_or(0, |last| last.index);
         if node.disk.is_full() && node.have_others_committed(last).await {
-            return node.disk.fail(&dir, &io::ErrorKind::StorageFull.into());
+            node.disk.fail(&dir, &io::ErrorKind::StorageFull.into());
+            // The write that waits fails by this, and Raft ends. A leader's heartbeats would keep the others from an election.
+            return node.disk.close();
         }
     }
 }

@@ -108,6 +108,8 @@ impl RaftNode {
         let built = built.map_err(|_| Error::none(ErrorKind::Internal)).flatten();
         let node = Arc::new(built.map_err(|error| with_remedy(error, config))?);
         *node.runtime.lock() = Some(runtime);
+        // Not earlier: only that task ends a wait for room, and a node that cannot open its member uses the other masters.
+        node.disk.wait_when_full();
         node.spawn(full_disk::run(Arc::downgrade(&node), config.dir.clone()));
         let starting = node.clone();
         let started = handle.spawn(async move { starting.start().await }).await;

@@ -354,3 +354,23 @@ fn a_backup_of_the_files_changes_no_snapshot() {
     });
     machine.must("snapshot activate nightly");
 }
+
+/// The recipe edits the files of volumes, and not those of snapshots.
+#[test]
+fn a_restore_brings_no_host_back_that_was_edited_in_the_files() {
+    let machine = machine();
+    must(&machine, "echo one > /mnt/m/file; umount /mnt/m");
+    machine.must("snapshot create s v no-timestamp");
+    machine.must("volume stop v");
+    machine.end("TERM");
+    let edit = "cd /var/lib/glusterd; find vols -type f -exec sed -i s/node1/NODE1/g {} +; \
+                for file in $(find vols -name '*node1*'); do mv $file ${file/node1/NODE1}; done";
+    must(&machine, edit);
+    machine.start();
+    machine.must("snapshot restore s");
+    let info = machine.must("volume info v");
+    assert_eq!((info.matches("NODE1:").count(), info.contains("node1:")), (3, false), "{info}");
+    machine.must("volume start v");
+    mount(&machine, "v");
+    assert_eq!(must(&machine, "cat /mnt/m/file").out, "one\n");
+}
