@@ -55,6 +55,11 @@ impl Comparison<'_> {
                 (verdict, _) => verdict,
             };
             match (verdict, files) {
+                // A restore finds its volume by name, and would give it the files of another one.
+                (SnapshotVerdict::Take, Some(files)) if self.is_volume_left_out(files, found) => {
+                    let refused = Edit::RefuseSnapshot(Box::new(VolumeSnapshot::clone(files)));
+                    found.edits.extend(self.decided.map(|_| refused));
+                }
                 (SnapshotVerdict::Take, Some(files)) => {
                     tracing::info!(%name, "a snapshot that another glusterd has made is taken over");
                     found.edits.push(Edit::TakeSnapshot(Box::new(VolumeSnapshot::clone(files))));
@@ -78,6 +83,16 @@ impl Comparison<'_> {
             found.edits.extend(lost.map(|it| Edit::TakeSnapshot(Box::new((**it).clone()))));
         }
         Ok(())
+    }
+
+    /// Whether the files have the snapshot's volume, and the pool neither has that very one nor takes it over now.
+    fn is_volume_left_out(&self, snapshot: &VolumeSnapshot, found: &Compared) -> bool {
+        self.files.volumes.get(snapshot.parent()).is_some_and(|volume| {
+            let is_taken =
+                |edit: &Edit| matches!(edit, Edit::TakeVolume(it, _) if it.id == volume.id);
+            self.versioned.view.volumes.values().all(|known| known.id != volume.id)
+                && !found.edits.iter().any(is_taken)
+        })
     }
 
     async fn was_taken(&self, files: &Arc<VolumeSnapshot>) -> Result<bool> {

@@ -3,7 +3,10 @@
 
 use super::decision::risk_line;
 use super::differences::{difference, risk_of_deletion, risks};
-use super::readdressed::{is_readdressed_while_started, renamed_hosts, renamed_snapshots};
+use super::readdressed::{
+    drop_superseded_renames, is_readdressed, is_readdressed_in_use, renamed_hosts,
+    renamed_snapshots,
+};
 use super::reconcile::{
     Sides, Verdict, has_missed_limits, has_other_session, has_own_binding_option, judge,
     may_be_in_use, sessions_of_stock, taken_options, taken_volume,
@@ -77,6 +80,7 @@ impl Comparison<'_> {
             }
         }
         self.snapshots(changes, &mut found).await?;
+        drop_superseded_renames(&mut found.edits);
         self.global(changes, op_version, &mut found).await?;
         if changes.is_of_other_pool && !found.undecided.is_empty() {
             let effect = "takes none of the other volumes and peers of these files into the pool";
@@ -115,7 +119,7 @@ impl Comparison<'_> {
         let is_doubtful = |(files, there): (&Arc<Volume>, &Arc<Volume>)| {
             has_missed_limits(files, there)
                 || self.beside.get(name).is_some_and(|it| it.may_revive_session(files, there))
-                || is_readdressed_while_started(files, there)
+                || (is_readdressed(files, there) && is_readdressed_in_use(self.files, view))
                 || (files.id != there.id
                     && (self.has_lost_peers || self.backups.volumes.contains(name)))
         };
@@ -197,7 +201,7 @@ impl Comparison<'_> {
             (Verdict::Undecided, Some(Side::Files)) if now.is_some() => Verdict::Take,
             (Verdict::Undecided, Some(Side::Files)) => Verdict::Delete,
             (Verdict::Undecided, Some(Side::Service)) => {
-                found.edits.extend(now.and_then(|now| as_service(name, there, files, now)));
+                found.edits.extend(now.iter().flat_map(|now| as_service(name, there, files, *now)));
                 return Ok(());
             }
             (verdict, _) => verdict,
@@ -352,10 +356,11 @@ pub(super) fn as_service(
     there: Option<&Arc<Volume>>,
     in_files: Option<&Arc<Volume>>,
     files: FileState,
-) -> Option<Edit> {
-    let Some(there) = there else {
-        return Some(Edit::NoteDeleted(VolumeId(files.id), name.clone()));
-    };
+) -> Vec<Edit> {
+    // Also where the service has another volume of the name: nodes would go on with the one that they know.
+    let is_unknown = there.is_none_or(|there| there.id.0 != files.id);
+    let deleted = is_unknown.then(|| Edit::NoteDeleted(VolumeId(files.id), name.clone()));
+    let Some(there) = there else { return Vec::from_iter(deleted) };
     let mut volume = Volume::clone(there);
     let removal = |volume: &Arc<Volume>| volume.open_removal().map(|task| task.id);
     // Its bricks may have got files again since: a commit would take these out of the volume.
@@ -372,7 +377,7 @@ pub(super) fn as_service(
     volume.accept_version(files.version);
     volume.sessions.iter_mut().for_each(|session| session.may_be_incomplete = false);
     start_anew(&mut volume);
-    Some(Edit::TakeVolume(Box::new(volume), files))
+    deleted.into_iter().chain([Edit::TakeVolume(Box::new(volume), files)]).collect()
 }
 
 /// Nodes that run on with a later state than the service had take this one up: by that it was started since.

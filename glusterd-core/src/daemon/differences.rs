@@ -4,7 +4,7 @@
 //! Pure.
 
 use super::decision::risk_line;
-use super::readdressed::is_readdressed_while_started;
+use super::readdressed::is_readdressed;
 use super::reconcile::IDLE_BARRIER;
 use crate::boot::Side;
 use crate::model::{Brick, Volume};
@@ -36,7 +36,10 @@ pub(super) fn risks(files: &Volume, service: &Volume) -> String {
             told.push(risk_line(answer, "stops the volume, and its clients fail"));
         }
     }
-    if is_readdressed_while_started(files, service) {
+    if files.id != service.id {
+        told.push(risk_of_deletion(files, Side::Service) + &risk_of_deletion(service, Side::Files));
+    }
+    if service.is_started() && is_readdressed(files, service) {
         let effect = "gives all nodes and clients the hosts of these files at once. Edit the files of all nodes first, and see that clients \
                       find these hosts; or undo the edit, and use 'glusterd node rename', which checks that";
         told.push(risk_line(Side::Files, effect));

@@ -34,7 +34,7 @@ pub(super) fn first_records(
             (there.created_ms, there.volume.version)
                 < (snapshot.created_ms, snapshot.volume.version)
         }) {
-            edits.push(Edit::PutSnapshot(Box::new((**snapshot).clone())));
+            edits.push(Edit::TakeSnapshot(Box::new((**snapshot).clone())));
         }
     }
     let peers = on_disk.others().filter(|peer| !versioned.view.peers.contains_key(&peer.id));

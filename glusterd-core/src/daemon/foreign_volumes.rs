@@ -20,16 +20,16 @@ impl Comparison<'_> {
         volumes.chain(snapshots.map(|it| Edit::RefuseSnapshot(Box::new((**it).clone())))).collect()
     }
 
-    /// Lines for the question, one for each volume that this answer takes from its clients.
+    /// Lines for the question, one for each volume that this answer gives up.
     pub(super) fn risk_for_foreign(&self, changes: &Changes) -> String {
-        let runs_here =
-            |it: &&Arc<Volume>| it.is_started() && it.local_bricks(self.files.me).next().is_some();
         let line = |volume: &Arc<Volume>| {
-            let effect =
-                format!("ends this node's bricks of {}, which keep their files", volume.name);
+            let effect = format!(
+                "removes the configuration of volume {} from this node, and ends its bricks here, which keep their files",
+                volume.name
+            );
             risk_line(Side::Service, &effect)
         };
-        self.foreign_volumes(changes).filter(runs_here).map(line).collect()
+        self.foreign_volumes(changes).map(line).collect()
     }
 
     /// Those that this daemon has not written, and that the pool does not have.

@@ -298,10 +298,11 @@ fn as_there(versioned: &VersionedView, files: &Loaded) -> Vec<Edit> {
         !both.is_some_and(|(here, there)| is_alike(here, there, op_version))
     };
     let states = files.states.iter().filter(differs);
-    let volumes = states.filter_map(|(name, state)| {
+    let volumes = states.flat_map(|(name, state)| {
         as_service(name, view.volumes.get(name), files.view.volumes.get(name), *state)
     });
-    let mut edits: Vec<Edit> = volumes.collect();
+    let refuse = |snapshot: &VolumeSnapshot| Edit::RefuseSnapshot(Box::new(snapshot.clone()));
+    let mut edits = Vec::from_iter(snapshots_beyond(&files.view, view).map(refuse).chain(volumes));
     let here = &files.view.global;
     if here.version > view.global.version {
         let global = Global { version: here.version + 1, ..Global::clone(&view.global) };

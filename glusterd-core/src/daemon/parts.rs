@@ -103,11 +103,15 @@ impl DaemonParts {
     ) -> anyhow::Result<DaemonParts> {
         let (host, identity) = (&dependencies.host, dependencies.identity);
         let mirror = installed_mirror(settings, &**host).await;
-        let loaded = {
+        let (restored, loaded) = {
             let mirror = mirror.clone();
-            tokio::task::spawn_blocking(move || mirror.load(identity.node)).await?
+            tokio::task::spawn_blocking(move || {
+                let loaded = mirror.load(identity.node);
+                (mirror.restore_volfiles(&loaded.view), loaded)
+            })
+            .await?
         };
-        for damage in &loaded.damage {
+        for damage in loaded.damage.iter().chain(&restored.damage) {
             tracing::warn!(path = %damage.path.display(), reason = damage.reason, "unusable file");
         }
         let (reports, unread) = mpsc::channel(REPORTS_MAX);

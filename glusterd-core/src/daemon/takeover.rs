@@ -15,7 +15,7 @@ use super::unversioned::FoundAtStart;
 use crate::boot::Side;
 use crate::membership::{BeginOrder, CallingEnd, Identity, OwnStore, PoolBootstrap, is_free};
 use crate::mirror::{Changed, Changes, Loaded};
-use crate::model::Peer;
+use crate::model::{NodeId, Peer};
 use crate::ops::{CATCH_UP_TIME, Converger};
 use crate::store::{CommitError, Edit, Generation, Readiness, Store, VersionedView};
 use coord_api::{Health, Result, Retry, Revision};
@@ -309,9 +309,10 @@ impl Takeover {
         let coordinator = self.store.coordinator();
         let Loaded { view: files, beside, backups, rejected, .. } = &self.loaded;
         // A node that is probed notes its pool before it writes that pool's op-version and peers.
+        let is_named = |id: &NodeId| files.peers.contains_key(id) || changes.left.contains(id);
         let mut others = versioned.view.others().peekable();
         let is_of_pool = versioned.pool == self.identity.pool
-            && (others.peek().is_none() || others.any(|it| files.peers.contains_key(&it.id)));
+            && (others.peek().is_none() || others.any(|it| is_named(&it.id)));
         let op_version = self.identity.op_version.filter(|_| is_of_pool);
         let has_lost_peers = !changes.left.is_empty();
         let mut comparison = Comparison {

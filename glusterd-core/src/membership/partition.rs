@@ -137,8 +137,11 @@ impl PartitionWatch {
         let dials =
             hosts.iter().flat_map(|host| ports.iter().map(|port| self.host.contact(host, *port)));
         let lookups = hosts.iter().map(|host| self.host.last_addresses(host));
-        let (found, addresses) = tokio::join!(join_all(dials), join_all(lookups));
+        // A machine whose firewall has no room for further connections finds itself silent as well.
+        let own = self.host.contact("127.0.0.1", daemon_port());
+        let (found, addresses, own) = tokio::join!(join_all(dials), join_all(lookups), own);
         found.iter().any(|contact| matches!(contact, Contact::Accepted(_) | Contact::Untried))
+            || own == Contact::Silent
             || addresses.iter().flatten().all(Vec::is_empty)
     }
 }

@@ -11,7 +11,6 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use uuid::Uuid;
 
 const TRASH: &str = "trash";
 
@@ -20,8 +19,7 @@ impl Mirror {
     /// read does not: it may have been left out at the takeover, and would be deleted.
     pub(super) fn read_note(&self) -> Note {
         if self.is_note_lost() {
-            let names = disk::names(&self.work.join("vols"));
-            let names = names.iter().filter_map(|name| VolumeName::parse(name));
+            let names = self.volume_folders().into_iter();
             return Note::without_states(names.filter(|name| !self.is_unreadable(name)).collect());
         }
         Note::parse(&String::from_utf8_lossy(&fs::read(self.work.join(NOTE)).unwrap_or_default()))
@@ -97,16 +95,16 @@ impl Mirror {
     /// Folders of others whose volumes the pool has decided against. The next start would ask about them again, and
     /// start their bricks meanwhile.
     fn given_up(&self, own: &BTreeSet<VolumeName>, view: &View) -> BTreeSet<VolumeName> {
-        let folders = disk::names(&self.work.join("vols"));
         let is_given_up = |name: &VolumeName| {
-            let id = || self.id_in_folder(name).and_then(|id| Uuid::try_parse(&id).ok());
             !own.contains(name)
-                && id().is_some_and(|id| view.deleted.has(VolumeId(id), name.as_str()))
+                && self
+                    .volume_id(name)
+                    .is_some_and(|id| view.deleted.has(VolumeId(id), name.as_str()))
         };
-        folders.iter().filter_map(|name| VolumeName::parse(name)).filter(is_given_up).collect()
+        self.volume_folders().into_iter().filter(is_given_up).collect()
     }
 
-    fn id_in_folder(&self, name: &VolumeName) -> Option<String> {
+    pub(super) fn id_in_folder(&self, name: &VolumeName) -> Option<String> {
         let info = disk::read(&self.folder(name).join("info")).ok()?;
         info.lines().find_map(|line| line.strip_prefix("volume-id=")).map(str::to_owned)
     }

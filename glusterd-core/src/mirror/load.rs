@@ -121,11 +121,10 @@ impl Mirror {
         let noted = note.without_vote.intersection(&found.peers);
         Arc::make_mut(&mut view.global).without_vote =
             noted.chain(&found.unbefriended).copied().collect();
-        for name in disk::names(&self.work.join("vols")) {
-            let Some(name) = VolumeName::parse(&name) else { continue };
+        for name in self.volume_folders() {
             let dir = self.folder(&name);
             match report.note(&dir, load_volume(&dir, &name)) {
-                Some((volume, _)) if !note.own.contains(&name) && self.is_copy(&volume) => {}
+                Some((volume, _)) if self.is_copy(&note, &volume) => {}
                 Some((mut volume, mut state)) => {
                     let mut changed = self.load_sessions(&mut volume, me, &mut report);
                     changed.quota = note.has_other_quota(&volume);
@@ -143,7 +142,7 @@ impl Mirror {
                 None => drop(found.damaged.insert(name)),
             }
         }
-        self.load_snapshots(&mut view, &mut report);
+        self.load_snapshots(&note, &mut view, &mut report);
         found.snapshots = self.snapshot_ids(&view, &note);
         let changes = note.changes(&found);
         let backups = self.out_of_backup(&changes, &view, &beside, &note.names);
@@ -169,24 +168,6 @@ impl Mirror {
             is_note_lost,
             has_note,
         }
-    }
-
-    /// Whether the volume's folder is a copy of another one beside it, as an administrator makes before an edit. As a volume it would
-    /// give each brick a second process. Its volfiles still have the other one's name.
-    fn is_copy(&self, volume: &Volume) -> bool {
-        let (name, files) = (&volume.name, disk::names(&self.folder(&volume.name)));
-        let of_mounts = files.iter().filter_map(|file| file.strip_suffix(".tcp-fuse.vol"));
-        let named = BTreeSet::from_iter(of_mounts.filter_map(VolumeName::parse));
-        let has_id = |other: &&VolumeName| {
-            load_volume(&self.folder(other), other).is_ok_and(|(it, _)| it.id == volume.id)
-        };
-        let original = (!named.contains(name)).then(|| named.iter().find(has_id)).flatten();
-        if let Some(original) = original {
-            tracing::warn!(
-                "vols/{name} is a copy of vols/{original}, and no volume. Move it out of vols: stock's daemon would load it"
-            );
-        }
-        original.is_some()
     }
 
     /// Of the snapshots that are there. One whose files cannot be read has not been deleted.

@@ -7,11 +7,13 @@
 
 mod backups;
 mod beside_info;
+mod copies;
 mod disk;
 mod keep;
 mod load;
 mod note;
 pub mod parse;
+mod pool_files;
 pub mod quota;
 pub mod replication;
 mod snapshots;

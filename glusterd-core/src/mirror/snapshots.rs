@@ -11,7 +11,7 @@ use super::text;
 use super::tree::{Mirror, Observed, Report};
 use crate::model::{SnapshotName, Volume, VolumeId, VolumeName, VolumeSnapshot, hashed_if_long};
 use crate::store::View;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,16 +22,28 @@ impl Mirror {
     }
 
     /// What the files tell, whoever wrote them; of a snapshot that is not whole nothing.
-    pub(super) fn load_snapshots(&self, view: &mut View, report: &mut Report) {
-        for name in disk::names(&self.work.join("snaps")) {
-            let Some(name) = SnapshotName::parse(&name) else { continue };
+    pub(super) fn load_snapshots(&self, note: &Note, view: &mut View, report: &mut Report) {
+        let folders = disk::names(&self.work.join("snaps"));
+        let mut names = Vec::from_iter(folders.iter().filter_map(|it| SnapshotName::parse(it)));
+        // Only its folder has a snapshot's name. That of a copy mostly has something added.
+        names.sort_by_key(|name| (!note.snapshots.contains(name), name.as_str().len()));
+        let mut originals = BTreeMap::new();
+        for name in names {
             let dir = self.snapshot_folder(&name);
             if !dir.is_dir() {
                 // A list of stock's.
                 continue;
             }
-            if let Some(Some(snapshot)) = report.note(&dir, load_snapshot(&dir, &name)) {
+            let Some(Some(snapshot)) = report.note(&dir, load_snapshot(&dir, &name)) else {
+                continue;
+            };
+            let original = originals.entry(snapshot.id).or_insert_with(|| name.clone());
+            if *original == name {
                 Arc::make_mut(&mut view.snapshots).insert(name, Arc::new(snapshot));
+            } else {
+                tracing::warn!(
+                    "snaps/{name} is taken for a copy of snaps/{original}, and for no snapshot. Move it out of snaps"
+                );
             }
         }
     }

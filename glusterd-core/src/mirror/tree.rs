@@ -3,11 +3,11 @@
 //! Blocking; one caller at a time. A file is written only when it differs, beside its place and
 //! then renamed over it, so a reader sees the old or the new text. Waiting for the disk slows every command, so
 //! it is done only where a power cut would leave an empty file in the place of one that a start needs while the coordinator is away.
-//! [`Mirror::sync`] flushes the rest of these behind the answer. Volfiles are never flushed: `serve` makes an empty one anew.
+//! [`Mirror::sync`] flushes the rest of these behind the answer. Volfiles are never flushed: a start writes empty ones anew.
 //!
 //! Facts: processes.md 12 (layout, delete); libglusterfs/src/store.c (modes, rename) (v10.3).
 
-use super::note::Note;
+use super::note::{NOTE, Note};
 use super::quota;
 use super::text;
 use crate::host::VolfileFilters;
@@ -144,6 +144,7 @@ impl Mirror {
         let mut noted = self.note.lock();
         let note = noted.get_or_insert_with(|| self.read_note());
         let same_names = written.is_some_and(|old| old.volumes.keys().eq(new.volumes.keys()));
+        self.note_copies(note, new, &mut report);
         let own = (!same_names).then(|| note.own.clone());
         if let Some(own) = &own {
             self.keep_names(note, own, new, &mut report);
@@ -158,6 +159,10 @@ impl Mirror {
         let changed: Vec<_> =
             new.volumes.iter().filter(|(name, volume)| !same(name, volume)).collect();
         self.expect(note, written, new, changed.iter().map(|(_, volume)| &***volume), &mut report);
+        if changed.iter().any(|(name, _)| ours(name)) {
+            // The flush of a volume's `info` would make the note's name last, and not its text.
+            report.note(&self.work.join(NOTE), disk::sync(&self.work.join(NOTE)));
+        }
         self.pool_files(written, new, &mut report);
         self.note_peers(note, new, written.is_none(), &mut report);
         if self.is_behind.load(Ordering::Relaxed) {
@@ -176,8 +181,13 @@ impl Mirror {
         if written.is_none() || names || !changed.is_empty() {
             self.services(new, &mut report);
         }
-        self.is_behind.store(!report.damage.is_empty(), Ordering::Relaxed);
+        self.set_behind(&report);
         report
+    }
+
+    /// Volfiles are made for whoever asks while some file could not be written.
+    pub(super) fn set_behind(&self, report: &Report) {
+        self.is_behind.store(!report.damage.is_empty(), Ordering::Relaxed);
     }
 
     /// The volfile as the view has it while its file cannot be written: on a full disk, for example. `None`: the file is right.
@@ -237,7 +247,7 @@ impl Mirror {
         }
     }
 
-    fn put_whole(&self, path: &Path, text: &str, report: &mut Report) {
+    pub(super) fn put_whole(&self, path: &Path, text: &str, report: &mut Report) {
         let done = disk::put_whole(path, text);
         self.flush_later(path, done, report);
     }
@@ -246,44 +256,6 @@ impl Mirror {
     pub(super) fn flush_later(&self, path: &Path, done: io::Result<bool>, report: &mut Report) {
         if report.note(path, done) == Some(true) {
             self.unsynced.lock().insert(path.to_owned());
-        }
-    }
-
-    fn pool_files(&self, written: Option<&View>, view: &View, report: &mut Report) {
-        let written = written.filter(|old| old.me == view.me);
-        self.identity(written, view, report);
-        if written.is_none_or(|old| old.global != view.global) {
-            let upgrade = text::glusterd_upgrade(view.release);
-            self.put(&self.work.join("glusterd.upgrade"), &upgrade, report);
-            self.put_whole(&self.work.join("options"), &text::options(&view.global), report);
-        }
-        for peer in view.others() {
-            if written.is_none_or(|old| old.peers.get(&peer.id) != Some(peer)) {
-                // A node that has forgotten its peers after a power cut would look for them in vain.
-                let path = self.work.join(format!("peers/{}", peer.id));
-                report.note(&path, disk::put_synced(&path, text::peer(peer)));
-            }
-        }
-        let stay = |old: &View| old.peers.keys().all(|id| view.peers.contains_key(id));
-        if !written.is_some_and(stay) {
-            let keep = view.others().map(|peer| peer.id.to_string()).collect();
-            // The note forgets the peer next. A file that came back beside it would be taken for a probe.
-            let folder = self.work.join("peers");
-            let swept = disk::sweep(&folder, &keep, |_| true);
-            report.note(
-                &folder,
-                swept.and_then(|any| if any { disk::sync(&folder) } else { Ok(()) }),
-            );
-        }
-    }
-
-    /// The file is there once somebody needed to know who this node is (`membership::identity`).
-    fn identity(&self, written: Option<&View>, view: &View, report: &mut Report) {
-        let path = self.work.join("glusterd.info");
-        let is_used = view.others().next().is_some() || !view.volumes.is_empty();
-        if written.is_none_or(|old| old.global != view.global) && (is_used || path.exists()) {
-            let done = disk::put_synced(&path, text::glusterd_info(view.me, view.op_version()));
-            report.note(&path, done);
         }
     }
 

@@ -14,7 +14,39 @@ fn linked_volfile(path: &Path) -> Option<String> {
     (target.ends_with(".vol") && !target.contains('/')).then_some(target)
 }
 
+/// Volfiles are not flushed. A power cut can leave one empty, or with zeros where its text had not reached the disk.
+fn is_cut_short(path: &Path) -> bool {
+    std::fs::read(path).is_ok_and(|text| text.is_empty() || text.contains(&0))
+}
+
 impl Mirror {
+    /// Writes those volfiles anew that a power cut has spoilt, and no others. `view`: of these files, for the time without the
+    /// coordination service.
+    pub fn restore_volfiles(&self, view: &View) -> Report {
+        let (mut report, facts) = (Report::default(), self.facts(view));
+        let mut restore = |path: &Path, text: Result<String, _>| {
+            let text = text.map(|text| self.filtered(path, text)).map_err(io::Error::other);
+            report.note(path, text.and_then(|text| disk::put(path, text)));
+        };
+        for volume in view.volumes.values().chain(view.snapshot_volumes()) {
+            for spec in volgen::specs(volume) {
+                let path = self.files_of(volume).join(volgen::file_name(volume, spec));
+                if is_cut_short(&path) {
+                    restore(&path, volgen::graph(volume, spec, &facts).map(|it| it.text()));
+                }
+            }
+        }
+        for service in ServiceVolfile::ALL {
+            let path = self.work.join(service.path());
+            if is_cut_short(&path) {
+                let graph = volgen::service_graph(&view.volumes, service, &facts);
+                restore(&path, graph.map(|it| it.text()));
+            }
+        }
+        self.set_behind(&report);
+        report
+    }
+
     /// Writes the volfiles of everything in `view`, and nothing else.
     pub fn regenerate(&self, view: &View) -> Report {
         let mut report = Report::default();

@@ -20,7 +20,9 @@ use crate::rpc::record::{self, FramingError, LongRecords, RecordCodec};
 use crate::rpc::{ProgramId, XdrError};
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::FutureExt;
+use futures_util::future::select;
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -249,13 +251,10 @@ impl RecordReceiver {
                 let origin = self.connection.origin();
                 let gate = row.gate(origin).clone();
                 let commands = row.is_remote_command(origin).then(|| self.shares.commands.clone());
-                let turns = match commands {
-                    Some(_) => self.shares.queued_commands.clone(),
-                    None => self.shares.calls.clone(),
-                };
-                let slots = self.slots.clone();
-                let slot = slots.acquire_owned().await.expect("slots are never closed");
-                let source_turn = turns.acquire_owned().await.expect("turns are never closed");
+                let Shares { calls, queued_commands, .. } = &*self.shares;
+                let turns = if commands.is_some() { queued_commands } else { calls };
+                let slot = self.slots.clone().acquire_owned().await.expect("it is never closed");
+                let source_turn = turns.clone().acquire_owned().await.expect("it is never closed");
                 let (connection, answers) = (self.connection.clone(), self.answers.clone());
                 let shares = self.shares.clone();
                 tokio::spawn(async move {
@@ -292,10 +291,8 @@ impl RecordReceiver {
                         let answer = Answer { record, since, _slot: Some(slot), _charge: charged };
                         let _caller_gone = answers.send(answer).await;
                     };
-                    let sending = async {
-                        tokio::select! { () = sending => {}, () = connection.closed() => {} }
-                    };
-                    tokio::join!(resting, sending);
+                    let (sending, closed) = (pin!(sending), pin!(connection.closed()));
+                    tokio::join!(resting, select(sending, closed));
                 });
             }
             Ok(CallTarget::Dump) => {

@@ -136,7 +136,8 @@ impl MirrorSpecs {
     /// bricks: so only a name that the pool has for this node can allow it.
     async fn lets_in(&self, volume: &Volume, own: IpAddr) -> bool {
         let (view, own, allow) = ((self.view)(), own.to_canonical(), allowed(volume));
-        let own_names = view.peers.get(&view.me).map_or(&[][..], |it| &it.hostnames);
+        // The files have this node's names only in its bricks.
+        let own_names = view.names_of(view.me);
         let is_own = |name: &&str| own_names.iter().any(|it| it == name);
         let names = Vec::from_iter(allow.into_iter().flat_map(host_names).filter(is_own));
         let lookups = Vec::from_iter(names.iter().map(|name| self.last_addresses(name)));

@@ -227,7 +227,7 @@ impl MirrorSpecs {
         let text = match without_file.or_else(|| self.mirror.unwritten(&(self.view)(), target)) {
             Some(text) => text,
             None => match self.read_in_time(&path).await {
-                Ok(text) if is_cut_short(&text) || self.is_of_later_release(&text) => {
+                Ok(text) if self.is_of_later_release(&text) => {
                     self.mirror.generated(&(self.view)(), target)?
                 }
                 Ok(text) => return Some(text),
@@ -273,11 +273,6 @@ impl MirrorSpecs {
 fn renamed(view: &View, id: &str) -> Option<VolfileTarget> {
     let name = id.rsplit('/').next()?.split('.').next()?;
     volgen::lookup_of_former_name(view.any_volume(name)?, id, view.me)
-}
-
-/// Volfiles are not flushed. A power cut can leave one empty, or with zeros where its text had not reached the disk.
-fn is_cut_short(text: &[u8]) -> bool {
-    text.is_empty() || text.contains(&0)
 }
 
 /// Whether the mirror writes it for a volume that runs. Somebody may have deleted it since.

@@ -172,7 +172,12 @@ impl Pool {
         key(&CONFIG, &format!("{}.taken.{}", self.0, bounded(name.as_str())))
     }
 
-    /// The same of the pool's options.
+    /// Whether the key is one of [`Pool::taken`].
+    pub fn is_taken(self, key: &Key) -> bool {
+        key.name().starts_with(&format!("{}.taken.", self.0))
+    }
+
+    /// [`Pool::taken`] of the pool's options.
     pub fn taken_options(self) -> Key {
         key(&CONFIG, &format!("{}.taken-options", self.0))
     }

@@ -41,7 +41,8 @@ impl Store {
     }
 
     /// All records of a pool that has no volume and no member but `node`. Of any other pool it may be only some that show this:
-    /// all of them would not pass a narrow link in time.
+    /// all of them would not pass a narrow link in time. Those of what was taken over are left out: they outlive their volumes and
+    /// snapshots, and would not fit into the change that takes the node out of the pool.
     ///
     /// # Errors
     /// As of reading.
@@ -55,6 +56,8 @@ impl Store {
         if !volumes.entries.is_empty() {
             return Ok(volumes.entries);
         }
-        Ok(coordinator.list(&pool.prefix(), opts).await?.entries)
+        let mut records = coordinator.list(&pool.prefix(), opts).await?.entries;
+        records.retain(|entry| !pool.is_taken(&entry.key));
+        Ok(records)
     }
 }

@@ -3,7 +3,7 @@
 //! A process of GlusterFS 11 keeps pointers into the brick that has loaded a volfile last. If that brick leaves, the process crashes at the next
 //! change of any of its bricks. Facts: xlators/protocol/server/src/server.c, `server_reconfigure` (v11.1); GlusterFS's issue 3600.
 
-use super::disk_reads::disk_of;
+use super::disk_reads::{DISK_TIMEOUT, disk_of};
 use super::record::{BrickKey, Running};
 use super::service::has_bitrot;
 use super::supervisor::Supervisor;
@@ -18,8 +18,6 @@ use tokio::time::{Instant, sleep, timeout};
 /// Of the bricks that stay, and the time that each has.
 const DISKS_TRIED_MAX: usize = 4;
 const DISK_LOOK_TIMEOUT: Duration = Duration::from_secs(3);
-/// The time of the last one: its disk may only be busy, and no other brick is left to load its volfile.
-const LAST_DISK_TIMEOUT: Duration = Duration::from_secs(8);
 /// For a process to ask for its volfiles, of which it may have hundreds.
 const FETCH_BOUND: Duration = Duration::from_secs(5);
 const LOOK: Duration = Duration::from_millis(20);
@@ -147,7 +145,8 @@ impl Supervisor {
                 }
             };
             let disk = format!("usage of {}", disk_of(volume, brick));
-            let bound = if at + 1 == tried.len() { LAST_DISK_TIMEOUT } else { DISK_LOOK_TIMEOUT };
+            // The last one's disk may only be busy, and no other brick is left to load its volfile.
+            let bound = if at + 1 == tried.len() { DISK_TIMEOUT } else { DISK_LOOK_TIMEOUT };
             if self.disk_reads.within(disk, bound, look).await.is_some() {
                 return Some((volume, brick));
             }

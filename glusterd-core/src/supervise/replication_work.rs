@@ -72,7 +72,7 @@ impl Supervisor {
         let Some(volume) = volume else { return failures };
         for local in LocalSession::all(volume, view.me) {
             if !view.is_from_files() || self.has_wanted_monitor(local).await {
-                failures.extend(self.converge_session(local).await.err());
+                failures.extend(self.converge_session(view, local).await.err());
             }
         }
         failures
@@ -88,6 +88,7 @@ impl Supervisor {
 
     async fn converge_session(
         self: &Arc<Supervisor>,
+        view: &View,
         local: LocalSession<'_>,
     ) -> Result<(), String> {
         let LocalSession { volume, session, me } = local;
@@ -109,11 +110,7 @@ impl Supervisor {
             self.monitors.lock().insert(key.clone(), record.clone());
             self.end_monitor(&volume.name, &session.secondary, ending.map(|one| one.pid)).await?;
         }
-        let written = async {
-            self.note_session(local).await?;
-            self.write_conf(local).await
-        }
-        .await;
+        let written = self.write_session(view, local).await;
         // A signal needs no files, and the command says success also where the disk is full.
         if !matches!(step, MonitorMove::Pause | MonitorMove::Resume) {
             written.clone()?;
@@ -153,6 +150,14 @@ impl Supervisor {
         running.into_iter().for_each(|process| self.watch(process));
         self.write_state(local).await?;
         failed.map_or(written, Err)
+    }
+
+    async fn write_session(&self, view: &View, local: LocalSession<'_>) -> Result<(), String> {
+        // The files may be another daemon's. Once they are noted, a restart would not compare them with the service.
+        if !view.is_from_files() {
+            self.note_session(local).await?;
+        }
+        self.write_conf(local).await
     }
 
     /// One that a former daemon has started, ours or stock's.

@@ -75,13 +75,19 @@ pub async fn swapped_with(
     }
     let text = host.text_if_there(&brick_id_file(brick), BRICK_ID_BYTES_MAX).await?;
     let noted = NotedBrick::parse(&text).filter(|noted| is_of_other(noted, volume, brick));
-    let Some(noted) = noted else { return Ok(None) };
+    let Some(noted) = noted else {
+        // The files do not count replacements, so a view of them alone, or a pool of stock's daemon, has none.
+        return Ok(match volume.layout.kind == Kind::Replicate && brick.mount.is_none() {
+            true => removed_brick_in(host, volume, brick).await.unwrap_or_default(),
+            false => None,
+        });
+    };
     let folder =
         host.folder_identity(&brick.path).await.unwrap_or_else(|_| noted.folder.to_owned());
     Ok(is_wrong_for(&noted, volume, brick, &folder).then(|| noted_spec(&noted, volume)))
 }
 
-/// The removed brick whose very folder has come up in the place of another one, in a volume without copies. Bricks that it still has can stand
+/// The removed or replaced brick whose very folder has come up in the place of another one. Bricks that a volume without copies still has can stand
 /// in for each other, since their folders say which files they have. A folder with which `brick` was added is served too.
 async fn removed_brick_in(
     host: &dyn Host,

@@ -4,7 +4,6 @@ use super::arrival::{bricks, with_volume};
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::must;
 use super::lost_records::change;
-use super::lost_settings::holds;
 use super::sandbox::STOCK;
 use super::writer::Writer;
 
@@ -186,6 +185,7 @@ fn addresses_that_are_edited_in_the_files_count() {
 fn names_that_are_edited_node_by_node_wait_until_somebody_says_so() {
     let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
     with_volume(&field);
+    field.must(1, "volume create idle node{1,2,3}:/srv/b/idle force");
     field.agree(&[1, 2, 3]).unwrap();
     let name = "sed -E 's/node[1-3]$/& &.site/' /run/hosts > /run/h && cat /run/h > /run/hosts";
     field.all().map(|node| field.node(node)).chain([&field.client]).for_each(|it| must(it, name));
@@ -196,7 +196,9 @@ fn names_that_are_edited_node_by_node_wait_until_somebody_says_so() {
         field.node(node).end("TERM");
         must(field.node(node), edit);
         field.start(node);
-        holds(&field, node, &["coordinator keep"]);
+        field.node(node).until("it asks", SETTLE, |it| {
+            it.sh("glusterd coordinator keep").err.contains("volume idle")
+        });
     }
     let told = field.node(3).sh("glusterd coordinator keep files --yes 2>&1");
     assert!(told.exit != 0 && told.out.contains("glusterd node rename"), "{told:?}");

@@ -220,8 +220,13 @@ fn copies_of_folders_beside_volumes_and_peers_change_nothing() {
         assert_eq!(field.must(at, "volume list"), "v\n");
         assert_eq!(brick(field.node(at)), bricks[at - 1]);
     }
-    must(node, "cd /var/lib/glusterd && test -s vols/v_old/info && test -s vols/v-bak/info");
     writer.end(&field.client);
+    ["volume stop v", "volume delete v"].into_iter().for_each(goes_on);
+    node.end("TERM");
+    field.start(1);
+    goes_on("volume create w node1:/srv/b/w force");
+    assert_eq!(field.must(1, "volume list"), "w\n");
+    must(node, "cd /var/lib/glusterd && test -s vols/v_old/info && test -s vols/v-bak/info");
 }
 
 /// Copies of a machine that has a uuid: one is given a new one as how-tos say, one is not.

@@ -133,16 +133,26 @@ fn check_serves_from_files(before: &str) {
     let field = on_own_disks(Plan::of(Backend::Etcd, 3));
     field.await_other_service();
     field.form_pool(3);
-    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
-    field.must(1, "volume start v");
+    for name in ["a", "v"] {
+        field.must(1, &format!("volume create {name} replica 3 node{{1,2,3}}:/srv/b/{name} force"));
+        field.must(1, &format!("volume start {name}"));
+    }
     field.agree(&NODES).unwrap();
     NODES.iter().for_each(|node| must(field.node(*node), "sync -f /mnt/lib /mnt/bricks"));
-    field.must(1, "volume set v diagnostics.latency-measurement on");
+    field.must(1, "volume set v diagnostics.latency-measurement on cluster.shd-max-threads 2");
     field.each(&NODES, |node| must(field.node(node), before));
     field.cut_off_service();
     cut_everywhere(&field);
+    // The cut does that too, unless a program beside the test has flushed all file systems.
+    must(field.node(1), "truncate -s 0 /var/lib/glusterd/vols/v/*.vol");
     field.each(&NODES, |node| field.start(node));
-    field.until("the bricks run", SETTLE, |field| bricks(field).iter().all(|it| !it.is_empty()));
+    field.until("the bricks run", SETTLE, |field| {
+        bricks(field).iter().all(|it| it.lines().count() == 2)
+    });
+    // The first volume's self-heal daemon fetches its volfile, and is sent that of the second one.
+    field
+        .node(1)
+        .until("it heals", SETTLE, |it| it.sh("[ -s /run/gluster/shd/v/v-shd.pid ]").exit == 0);
     field.mount("v");
     must(&field.client, "echo after > /mnt/m/file");
 }

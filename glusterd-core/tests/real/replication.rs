@@ -191,8 +191,15 @@ fn a_session_of_stock_goes_on_whichever_node_is_exchanged_first() {
     let ran = monitors();
     assert_ne!(ran, "");
 
+    // A start without etcd does not make the session this daemon's own.
+    field.close_port_from(1, 2379);
+    field.node(1).end("TERM");
+    field.start(1);
+    std::thread::sleep(std::time::Duration::from_secs(3));
+    field.node(1).end("TERM");
+    field.heal();
+    field.node(3).end("TERM");
     for node in [3, 1] {
-        field.node(node).end("TERM");
         field.start(node);
         field.until("the files are taken over", SETTLE, |field| {
             field.node(node).sh("grep -q generation /var/lib/glusterd/coordination/pool.info").exit

@@ -2,6 +2,7 @@
 
 use super::field::{Backend, Field, Plan, SETTLE, address};
 use super::forming::bricks;
+use super::lost_records::change;
 use super::operators::finds;
 use super::sandbox::{Kind, Sandbox};
 use super::service::{ETCD, ETCD_WITH_LIMIT};
@@ -199,6 +200,51 @@ fn the_earlier_state_counts_on_all_nodes_if_that_is_the_answer() {
     field.until("that node is alone", SETTLE, |field| {
         field.must(3, "peer status").contains("Peers: 0")
     });
+}
+
+#[test]
+fn the_earlier_volume_of_a_name_is_served_if_that_is_the_answer() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 2), 2);
+    let make = |folder: &str| {
+        change(&field, 1, &format!("volume create v node{{1,2}}:/srv/b/{folder} force"));
+        change(&field, 1, "volume start v");
+    };
+    make("earlier");
+    field.with_service_stopped("cp -a /run/etcd /run/backup");
+    ["volume stop v", "volume delete v"].iter().for_each(|it| change(&field, 1, it));
+    make("later");
+    field.agree(&[1, 2]).unwrap();
+    field.all().for_each(|node| field.node(node).end("TERM"));
+    field.with_service_stopped("rm -r /run/etcd && mv /run/backup /run/etcd");
+    field.each(&[1, 2], |node| field.start(node));
+    let told = field.node(1).sh("glusterd coordinator keep service --yes").err;
+    assert!(told.contains("'keep service' ends the volume's bricks"), "{told}");
+    assert_eq!(field.node(1).sh("glusterd coordinator keep service --yes --force").out, "Done.\n");
+    for node in field.all() {
+        field.node(node).until("the later volume's brick ends", SETTLE, |it| {
+            it.sh("pgrep -f 'brick-name /srv/b/[l]ater'").exit != 0
+        });
+        assert!(field.must(node, "volume info v").contains("/srv/b/earlier"));
+    }
+}
+
+/// The node's files do not say that the brick has replaced another one.
+#[test]
+fn a_replaced_disk_is_not_served_in_the_new_ones_place_while_etcd_is_away() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    let node = field.node(3);
+    let is_noted = "cat /var/lib/glusterd/coordination/folders/*-$folder | grep -q .";
+    node.until("it has run", SETTLE, |it| it.sh(&format!("folder=v; {is_noted}")).exit == 0);
+    change(&field, 1, "volume replace-brick v node3:/srv/b/v node3:/srv/b/new commit force");
+    node.until("it has run", SETTLE, |it| it.sh(&format!("folder=new; {is_noted}")).exit == 0);
+    field.cut_power(3);
+    field.cut_off_service();
+    assert_eq!(node.sh("cd /srv/b && mv new t && mv v new").exit, 0);
+    field.start(3);
+    node.until("it is named", SETTLE, |it| it.log_tail().contains("has the files of the brick"));
+    assert_eq!(node.sh("pgrep -c glusterfsd").out, "0\n");
 }
 
 /// The backup gets a last record that etcd refuses, so the restore ends after the volume is written.

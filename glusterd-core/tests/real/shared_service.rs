@@ -7,6 +7,7 @@ use super::former_bricks::must;
 use super::lost_records::change;
 use super::lost_settings::{choose, holds, named};
 use super::network::hold;
+use super::sandbox::STOCK;
 use super::writer::Writer;
 use std::thread::sleep;
 use std::time::Duration;
@@ -302,4 +303,20 @@ fn a_node_with_a_brick_of_the_service_is_not_detached_unasked() {
     field.start(3);
     change(&field, 1, "peer detach node4");
     change(&field, 1, "peer detach node2 force");
+}
+
+/// The pool notes each volume and snapshot that it has taken over, also after its deletion. A change has room for 100 records.
+#[test]
+fn a_node_that_has_taken_over_many_volumes_can_be_probed_once_they_are_deleted() {
+    let field = Field::new(Plan::of(Backend::Etcd, 2));
+    let each = |line: &str| {
+        format!("for n in $(seq 100); do gluster --mode=script volume {line} || exit; done")
+    };
+    must(field.node(2), STOCK);
+    must(field.node(2), &each("create v$n node2:/srv/b/v$n force"));
+    field.node(2).end("TERM");
+    field.each(&[1, 2], |node| field.start(node));
+    field.await_other_service();
+    must(field.node(2), &each("delete v$n"));
+    field.must(1, "peer probe node2");
 }

@@ -355,6 +355,9 @@ fn a_backup_of_the_files_changes_no_snapshot() {
     machine.must("snapshot activate nightly");
 }
 
+const EDIT_HOST: &str = "cd /var/lib/glusterd; find vols -type f -exec sed -i s/node1/NODE1/g {} +; \
+                for file in $(find vols -name '*node1*'); do mv $file ${file/node1/NODE1}; done";
+
 /// The recipe edits the files of volumes, and not those of snapshots.
 #[test]
 fn a_restore_brings_no_host_back_that_was_edited_in_the_files() {
@@ -363,9 +366,7 @@ fn a_restore_brings_no_host_back_that_was_edited_in_the_files() {
     machine.must("snapshot create s v no-timestamp");
     machine.must("volume stop v");
     machine.end("TERM");
-    let edit = "cd /var/lib/glusterd; find vols -type f -exec sed -i s/node1/NODE1/g {} +; \
-                for file in $(find vols -name '*node1*'); do mv $file ${file/node1/NODE1}; done";
-    must(&machine, edit);
+    must(&machine, EDIT_HOST);
     machine.start();
     machine.must("snapshot restore s");
     let info = machine.must("volume info v");
@@ -373,4 +374,30 @@ fn a_restore_brings_no_host_back_that_was_edited_in_the_files() {
     machine.must("volume start v");
     mount(&machine, "v");
     assert_eq!(must(&machine, "cat /mnt/m/file").out, "one\n");
+}
+
+/// Stock's daemon moves the folder of a snapshot to the trash, and removes that.
+#[test]
+fn a_host_is_edited_beside_a_snapshot_that_another_daemon_has_deleted() {
+    let machine = machine();
+    must(&machine, "umount /mnt/m");
+    machine.must("snapshot create s v no-timestamp");
+    machine.must("volume stop v");
+    machine.end("TERM");
+    must(&machine, &format!("{EDIT_HOST}; rm -r snaps/s trash"));
+    machine.start();
+    machine.must("volume start v");
+    assert_eq!(machine.must("snapshot list"), "No snapshots present\n");
+}
+
+#[test]
+fn a_copy_of_a_snapshots_folder_is_not_taken_over() {
+    let machine = machine();
+    must(&machine, "umount /mnt/m");
+    machine.must("snapshot create s v no-timestamp");
+    machine.end("TERM");
+    must(&machine, "cd /var/lib/glusterd; rm -r coordination; cp -a snaps/s snaps/old_s");
+    machine.start();
+    machine.must("volume set v user.mark 1");
+    assert_eq!(machine.must("snapshot list"), "s\n");
 }

@@ -1,0 +1,47 @@
+//! The files of the tree that are of no volume: this node's identity, the pool's options, and the peers.
+
+use super::disk;
+use super::text;
+use super::tree::{Mirror, Report};
+use crate::store::View;
+
+impl Mirror {
+    /// `written`: what the files say, as far as that is known.
+    pub(super) fn pool_files(&self, written: Option<&View>, view: &View, report: &mut Report) {
+        let written = written.filter(|old| old.me == view.me);
+        self.identity(written, view, report);
+        if written.is_none_or(|old| old.global != view.global) {
+            let upgrade = text::glusterd_upgrade(view.release);
+            self.put(&self.work.join("glusterd.upgrade"), &upgrade, report);
+            self.put_whole(&self.work.join("options"), &text::options(&view.global), report);
+        }
+        for peer in view.others() {
+            if written.is_none_or(|old| old.peers.get(&peer.id) != Some(peer)) {
+                // A node that has forgotten its peers after a power cut would look for them in vain.
+                let path = self.work.join(format!("peers/{}", peer.id));
+                report.note(&path, disk::put_synced(&path, text::peer(peer)));
+            }
+        }
+        let stay = |old: &View| old.peers.keys().all(|id| view.peers.contains_key(id));
+        if !written.is_some_and(stay) {
+            let keep = view.others().map(|peer| peer.id.to_string()).collect();
+            // The note forgets the peer next. A file that came back beside it would be taken for a probe.
+            let folder = self.work.join("peers");
+            let swept = disk::sweep(&folder, &keep, |_| true);
+            report.note(
+                &folder,
+                swept.and_then(|any| if any { disk::sync(&folder) } else { Ok(()) }),
+            );
+        }
+    }
+
+    /// The file is there once somebody needed to know who this node is (`membership::identity`).
+    fn identity(&self, written: Option<&View>, view: &View, report: &mut Report) {
+        let path = self.work.join("glusterd.info");
+        let is_used = view.others().next().is_some() || !view.volumes.is_empty();
+        if written.is_none_or(|old| old.global != view.global) && (is_used || path.exists()) {
+            let done = disk::put_synced(&path, text::glusterd_info(view.me, view.op_version()));
+            report.note(&path, done);
+        }
+    }
+}
