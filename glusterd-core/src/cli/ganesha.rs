@@ -105,6 +105,19 @@ mod tests {
     }
 
     #[test]
+    fn no_server_is_stopped_for_a_change_that_would_not_fit() {
+        let mut view = pool_with("enable", "on");
+        let exported = view.volumes.values().next().unwrap().clone();
+        for number in 0..100 {
+            let name = crate::model::VolumeName::parse(&format!("v{number}")).unwrap();
+            let volume = Volume { name: name.clone(), ..Volume::clone(&exported) };
+            Arc::make_mut(&mut view.volumes).insert(name, Arc::new(volume));
+        }
+        let (steps, commit) = run(&Ganesha { enable: false }, &view, None);
+        assert!(steps.is_empty() && commit.unwrap_err().contains("ganesha.enable off"));
+    }
+
+    #[test]
     fn an_export_begins_and_ends_with_its_option() {
         let set = |value| SetVolume::switch("v", "ganesha.enable", value);
         let (steps, commit) = run(&set("on"), &pool_with("enable", "off"), None);

@@ -3,7 +3,9 @@
 //! Before a change the engine sees to it; here, for calls that only ask. Listings of volumes and
 //! peers say nothing of this node.
 
+use crate::host::Host;
 use crate::membership::IdentityFiles;
+use crate::ops::BeforeChanges;
 use crate::rpc::cli::{CliProc, PeerListReq};
 use crate::rpc::join::JoinProc;
 use crate::rpc::{ProgramId, Xdr};
@@ -27,7 +29,7 @@ const ANONYMOUS: &[CliProc] = &[
 pub struct FirstUse {
     pub program: Arc<dyn Program>,
     pub identity: Arc<IdentityFiles>,
-    pub host: Arc<dyn crate::host::Host>,
+    pub host: Arc<dyn Host>,
     pub store: Arc<Store>,
 }
 
@@ -60,11 +62,10 @@ impl Program for FirstUse {
     }
 
     async fn call(&self, from: &Connection, procedure: u32, arguments: Bytes) -> CallResult {
-        if self.names_the_node(procedure, &arguments) {
-            let place = *self.store.membership().borrow();
-            if let Err(error) = self.identity.write(&*self.host, place).await {
-                tracing::error!(%error, "this node's uuid is not written down");
-            }
+        if self.names_the_node(procedure, &arguments)
+            && let Err(error) = self.identity.write_place(&*self.host, &self.store).await
+        {
+            tracing::error!(%error, "this node's uuid is not written down");
         }
         self.program.call(from, procedure, arguments).await
     }
@@ -72,4 +73,19 @@ impl Program for FirstUse {
     fn disconnected(&self, from: &Connection) {
         self.program.disconnected(from);
     }
+}
+
+/// Before a change makes others remember who this node is.
+pub(super) fn written_down(
+    identity: Arc<IdentityFiles>,
+    host: Arc<dyn Host>,
+    store: Arc<Store>,
+) -> BeforeChanges {
+    Box::new(move || {
+        let (identity, host, store) = (identity.clone(), host.clone(), store.clone());
+        Box::pin(async move {
+            let written = identity.write_place(&*host, &store).await;
+            written.map_err(|error| format!("This node's uuid cannot be written down: {error}"))
+        })
+    })
 }

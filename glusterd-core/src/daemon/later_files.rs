@@ -52,7 +52,7 @@ impl Takeover {
     /// Whether the files are of a life outside of the former pool, and the service has the node apart from that pool as well.
     fn has_left_for_other_pool(&self, versioned: &VersionedView) -> bool {
         let changes = &self.loaded.changes;
-        // The node notes its new pool at once, and may be restarted before it has taken its files over.
+        // The node may have noted its new pool before it has taken its files over.
         changes.is_of_other_pool
             && (versioned.pool != self.identity.pool || versioned.view.others().next().is_none())
             && !changes.left.iter().any(|node| versioned.view.peers.contains_key(node))

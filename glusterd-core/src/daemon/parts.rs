@@ -21,8 +21,8 @@ use crate::membership::{
 use crate::mirror::{Loaded, Mirror};
 use crate::model::VolumeName;
 use crate::ops::{
-    BeforeChanges, Clients, ConnectedClient, Converger, Engine, LocalNode, Mailbox, Marks,
-    NodeInfo, PoolNodes, Readers, count_quotas, watch_for_newer_volumes,
+    Clients, ConnectedClient, Converger, Engine, LocalNode, Mailbox, Marks, NodeInfo, PoolNodes,
+    Readers, count_quotas, watch_for_newer_volumes,
 };
 use crate::rpc::callback::{CallbackProc, StatedumpReq};
 use crate::rpc::{Dict, Xdr};
@@ -183,13 +183,11 @@ impl DaemonParts {
         let nodes = PoolNodes { local: local.clone(), mailbox: mailbox.clone() };
         let identity_files = Arc::new(IdentityFiles::new(*identity));
         let members = Arc::new(Members::new(store.clone(), host.clone()));
-        let certificates = security::certificates(settings, tls.is_some());
-        let (processes, trends) = (supervisor.clone(), local.trends.clone());
         DaemonParts {
             unreadable: Arc::default(),
             engine: Arc::new(engine(settings, nodes, &identity_files)),
             specs: Arc::new(specs(local.clone(), members.clone(), reports)),
-            sampler: Sampler::new(store.clone(), host.clone(), processes, certificates, trends),
+            sampler: sampler(&local, security::certificates(settings, tls.is_some())),
             health: HealthView::new(store.clone(), host.clone()),
             files: Arc::new(files.clone()),
             bootstrap_state: Arc::new(BootstrapState::new(host.clone())),
@@ -276,7 +274,8 @@ impl DaemonParts {
 
 fn engine(settings: &Settings, nodes: PoolNodes, identity: &Arc<IdentityFiles>) -> Engine {
     let (store, own) = (nodes.local.store.clone(), nodes.local.own_store.clone());
-    let before = written_down(identity.clone(), nodes.local.host.clone(), store.clone());
+    let before =
+        super::first_use::written_down(identity.clone(), nodes.local.host.clone(), store.clone());
     let site = site(settings, own.is_some());
     let engine = Engine::new(store.clone(), Arc::new(nodes), site).before_changes(before);
     match own {
@@ -287,20 +286,10 @@ fn engine(settings: &Settings, nodes: PoolNodes, identity: &Arc<IdentityFiles>) 
     }
 }
 
-/// Before a change makes others remember who this node is.
-fn written_down(
-    identity: Arc<IdentityFiles>,
-    host: Arc<dyn Host>,
-    store: Arc<Store>,
-) -> BeforeChanges {
-    Box::new(move || {
-        let (identity, host, place) =
-            (identity.clone(), host.clone(), *store.membership().borrow());
-        Box::pin(async move {
-            let written = identity.write(&*host, place).await;
-            written.map_err(|error| format!("This node's uuid cannot be written down: {error}"))
-        })
-    })
+fn sampler(local: &LocalNode, certificates: Vec<String>) -> Arc<Sampler> {
+    let (store, host) = (local.store.clone(), local.host.clone());
+    let (trends, clock) = (local.trends.clone(), local.converger.mirror().write_clock.clone());
+    Sampler::new(store, host, local.supervisor.clone(), certificates, trends, clock)
 }
 
 fn specs(local: Arc<LocalNode>, members: Arc<Members>, reports: mpsc::Sender<Dict>) -> MirrorSpecs {

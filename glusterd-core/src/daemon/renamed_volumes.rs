@@ -48,7 +48,7 @@ impl Comparison<'_> {
                 found.edits.push(Edit::TakeVolume(Box::new(volume), now));
                 let known = &self.versioned.view.snapshots;
                 let snapshots = self.files.snapshots.iter();
-                let moved = snapshots.filter(|(name, it)| it.parent() == new && known.contains_key(*name));
+                let moved = snapshots.filter(|(name, it)| it.parent() == new && known.get(*name).is_some_and(|there| there.id == it.id));
                 found.edits.extend(moved.map(|(_, it)| Edit::TakeSnapshot(Box::new((**it).clone()))));
             }
         }

@@ -19,6 +19,7 @@ mod servers;
 mod stalls;
 mod symptoms;
 mod trend;
+mod workdir;
 
 pub use clients::{
     ClientCounter, MountsByBrick, mount_count, mounting_machines, rebalancing_machines,

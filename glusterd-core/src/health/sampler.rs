@@ -7,7 +7,9 @@ use super::certificates::{CertificateEnds, certificate_ends};
 use super::mounts::{MountWatch, NodeMount, disconnected, of_removed_version};
 use super::stalls::{BrickCheck, StallWatch};
 use super::trend::Trends;
+use super::workdir;
 use crate::host::{BrickUsage, Host, LoadedFiles, ProcessUsage};
+use crate::mirror::WriteClock;
 use crate::model::{Counts, ReplicationState, VolumeName, daemon_port};
 use crate::store::{Store, View};
 use crate::supervise::{
@@ -32,10 +34,6 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const SIDE_BY_SIDE: usize = 8;
 /// More files to heal than this are not counted.
 const TO_HEAL_MAX: usize = 100_000;
-
-/// With less room the working directory counts as full.
-const WORKDIR_BYTES_MIN: u64 = 1 << 20;
-const WORKDIR_INODES_MIN: u64 = 20;
 
 /// What was seen last.
 #[derive(Clone, Debug, Default)]
@@ -89,6 +87,7 @@ pub struct Sampler {
     /// Files of the daemon's own certificates.
     certificates: Vec<String>,
     trends: Arc<Trends>,
+    write_clock: WriteClock,
     note_reads: DiskReads,
     latest: watch::Sender<Arc<NodeSample>>,
 }
@@ -104,12 +103,6 @@ struct PendingAnswer {
 
 type UsageLook = JoinHandle<io::Result<BrickUsage>>;
 
-/// Whether the working directory lacks room for a change.
-fn is_full(usage: &BrickUsage) -> bool {
-    usage.total_bytes > 0 && usage.free_bytes < WORKDIR_BYTES_MIN
-        || usage.total_inodes > 0 && usage.free_inodes < WORKDIR_INODES_MIN
-}
-
 impl Sampler {
     pub fn new(
         store: Arc<Store>,
@@ -117,10 +110,20 @@ impl Sampler {
         supervisor: Arc<Supervisor>,
         certificates: Vec<String>,
         trends: Arc<Trends>,
+        write_clock: WriteClock,
     ) -> Arc<Sampler> {
         let latest = watch::Sender::default();
         let note_reads = DiskReads::default();
-        Arc::new(Sampler { store, host, supervisor, certificates, trends, note_reads, latest })
+        Arc::new(Sampler {
+            store,
+            host,
+            supervisor,
+            certificates,
+            trends,
+            write_clock,
+            note_reads,
+            latest,
+        })
     }
 
     /// Never waits.
@@ -265,17 +268,15 @@ impl Sampler {
 
     /// `pending`: an earlier look that has no answer yet.
     async fn workdir_trouble(&self, pending: &mut Option<UsageLook>) -> Option<String> {
+        if self.write_clock.is_stalled() {
+            return Some("takes no writes".to_owned());
+        }
         let mut look = pending.take().unwrap_or_else(|| self.ask(&self.host.dirs().work));
         let Ok(answer) = timeout(ANSWER_TIMEOUT, &mut look).await else {
             *pending = Some(look);
             return Some("does not answer".to_owned());
         };
-        match answer.ok()? {
-            Ok(usage) if usage.is_read_only => Some("is read-only".to_owned()),
-            Ok(usage) => is_full(&usage).then(|| "is full".to_owned()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            Err(error) => Some(format!("fails: {error}")),
-        }
+        workdir::trouble(answer.ok()?)
     }
 
     fn ask(&self, path: &str) -> UsageLook {

@@ -52,7 +52,7 @@ impl Announcement {
                 },
                 () = stop.cancelled() => return,
             }
-            self.identity.follow(&self.host, place).await;
+            self.identity.follow(&self.host, &self.store, place).await;
             let mut health = self.store.coordinator().health();
             health.mark_unchanged();
             let opts = SessionOpts { ttl: self.ttl, name: place.node.to_string() };

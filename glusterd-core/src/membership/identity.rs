@@ -15,7 +15,7 @@ use super::recovery::{self, value};
 use super::store_owner::store_owner;
 use crate::host::{Host, installed_release};
 use crate::model::{NodeId, OP_VERSION_MAX, OP_VERSION_MIN};
-use crate::store::{GenerationId, Pool, PoolMembership};
+use crate::store::{GenerationId, Pool, PoolMembership, Readiness, Store};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -239,9 +239,24 @@ impl IdentityFiles {
         if is_written { self.write(host, now).await } else { Ok(()) }
     }
 
+    /// [`IdentityFiles::write`] of where `store` has the node. Another pool than that of the files waits until the node is ready in it:
+    /// after a restart nothing would tell that the service may be the wrong one.
+    ///
+    /// # Errors
+    /// They cannot be written.
+    pub async fn write_place(&self, host: &dyn Host, store: &Store) -> Result<(), IdentityError> {
+        let now = *store.membership().borrow();
+        if self.is_in_doubt(store, now).await { Ok(()) } else { self.write(host, now).await }
+    }
+
+    async fn is_in_doubt(&self, store: &Store, now: PoolMembership) -> bool {
+        let is_ready = *store.readiness().borrow() == Readiness::Ready;
+        !is_ready && self.written.lock().await.generation.is_some_and(|(pool, _)| pool != now.pool)
+    }
+
     /// Follows the node where others know it already: before it shows itself in another pool.
-    pub async fn follow(&self, host: &Arc<dyn Host>, now: PoolMembership) {
-        if now == self.first {
+    pub async fn follow(&self, host: &Arc<dyn Host>, store: &Store, now: PoolMembership) {
+        if now == self.first || self.is_in_doubt(store, now).await {
             return;
         }
         // Without the file the coordinator says at the next start where the node belongs.

@@ -20,9 +20,11 @@ mod snapshots;
 pub mod text;
 mod tree;
 mod volfiles;
+mod write_clock;
 
 pub use backups::OutOfBackup;
 pub use beside_info::{ChangedBesideInfo, beside_info};
 pub use load::Loaded;
 pub use note::{Changed, ChangedSnapshot, Changes, names_digest, options_state, volume_state};
 pub use tree::{Damage, Mirror, Observed, Report};
+pub use write_clock::{WRITE_LATE, WriteClock};

@@ -276,7 +276,8 @@ impl Note {
         let is_of_other_pool =
             !left.is_empty() && has_others && !found.volumes.iter().any(is_former);
         let snapshots = self.changed_snapshots(found);
-        let unbefriended = found.unbefriended.clone();
+        let mut unbefriended = found.unbefriended.clone();
+        unbefriended.retain(|peer| !self.without_vote.contains(peer));
         Changes {
             volumes,
             options,

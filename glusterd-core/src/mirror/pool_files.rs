@@ -16,10 +16,16 @@ impl Mirror {
             self.put_whole(&self.work.join("options"), &text::options(&view.global), report);
         }
         for peer in view.others() {
-            if written.is_none_or(|old| old.peers.get(&peer.id) != Some(peer)) {
+            let is_awaited = view.is_awaited(peer.id);
+            let is_same = |old: &View| {
+                old.peers.get(&peer.id) == Some(peer) && old.is_awaited(peer.id) == is_awaited
+            };
+            if !written.is_some_and(is_same) {
+                let text =
+                    if is_awaited { text::peer(peer) } else { text::peer_without_vote(peer) };
                 // A node that has forgotten its peers after a power cut would look for them in vain.
                 let path = self.work.join(format!("peers/{}", peer.id));
-                report.note(&path, disk::put_synced(&path, text::peer(peer)));
+                report.note(&path, disk::put_synced(&path, text));
             }
         }
         let stay = |old: &View| old.peers.keys().all(|id| view.peers.contains_key(id));

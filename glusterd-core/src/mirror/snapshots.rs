@@ -16,6 +16,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+/// Of a snapshot with another status than "in use". Facts: glusterd-store.c:3327, :4726 (v10.3).
+const UNFINISHED: &str = "stock's daemon was stopped while it made, deleted or restored this snapshot, and it is left out. Move the folder out \
+    of snaps: stock's daemon would remove its bricks, or not start once its volume is deleted. The files in its folder bricks name the \
+    devices: remove those that 'gluster volume status all detail' does not show";
+
 impl Mirror {
     pub(super) fn snapshot_folder(&self, name: &SnapshotName) -> PathBuf {
         self.work.join("snaps").join(name.as_str())
@@ -34,7 +39,9 @@ impl Mirror {
                 // A list of stock's.
                 continue;
             }
-            let Some(Some(snapshot)) = report.note(&dir, load_snapshot(&dir, &name)) else {
+            let loaded =
+                load_snapshot(&dir, &name).and_then(|it| it.ok_or_else(|| UNFINISHED.to_owned()));
+            let Some(snapshot) = report.note(&dir, loaded) else {
                 continue;
             };
             let original = originals.entry(snapshot.id).or_insert_with(|| name.clone());

@@ -281,7 +281,16 @@ pub fn options(global: &Global) -> String {
 
 /// `peers/UUID`.
 pub fn peer(peer: &Peer) -> String {
-    let mut out = format!("uuid={}\nstate={}\n", peer.id, peer.state.code());
+    peer_in_state(peer, peer.state.code())
+}
+
+/// The same of a peer that server quorum does not wait for. Stock's daemon counts none that is `Sent and Received peer request`.
+pub fn peer_without_vote(peer: &Peer) -> String {
+    peer_in_state(peer, 5)
+}
+
+fn peer_in_state(peer: &Peer, state: u32) -> String {
+    let mut out = format!("uuid={}\nstate={state}\n", peer.id);
     for (number, host) in peer.hostnames.iter().enumerate() {
         let _ = writeln!(out, "hostname{}={host}", number + 1);
     }

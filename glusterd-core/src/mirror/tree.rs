@@ -10,6 +10,7 @@
 use super::note::{NOTE, Note};
 use super::quota;
 use super::text;
+use super::write_clock::WriteClock;
 use crate::host::VolfileFilters;
 use crate::model::{BrickRef, Progress, Release, Volume, VolumeName, daemon_port};
 use crate::options::OptionMap;
@@ -78,6 +79,8 @@ pub struct Mirror {
     /// Of the programs on this node, for what is loaded.
     pub(super) release: Release,
     pub filters: VolfileFilters,
+    /// Run by whoever writes views.
+    pub write_clock: WriteClock,
     /// Written, and not flushed yet.
     unsynced: Arc<parking_lot::Mutex<BTreeSet<PathBuf>>>,
     /// Whether the last view could not be written as a whole.
@@ -90,8 +93,17 @@ impl Mirror {
     /// `work`: the working directory; `bind_address`: the daemon's own, if it was given one.
     pub fn new(work: impl Into<PathBuf>, bind_address: Option<String>) -> Mirror {
         let (release, unsynced, note) = (Release::default(), Arc::default(), Arc::default());
-        let (filters, is_behind) = Default::default();
-        Mirror { work: work.into(), bind_address, release, filters, unsynced, is_behind, note }
+        let (filters, is_behind, write_clock) = Default::default();
+        Mirror {
+            work: work.into(),
+            bind_address,
+            release,
+            filters,
+            write_clock,
+            unsynced,
+            is_behind,
+            note,
+        }
     }
 
     /// With this release's programs on the node.
@@ -190,9 +202,10 @@ impl Mirror {
         self.is_behind.store(!report.damage.is_empty(), Ordering::Relaxed);
     }
 
-    /// The volfile as the view has it while its file cannot be written: on a full disk, for example. `None`: the file is right.
+    /// The volfile as the view has it while its file cannot be written: on a full or frozen disk, for example. `None`: the file is right.
     pub fn unwritten(&self, view: &View, target: &VolfileTarget) -> Option<String> {
-        self.is_behind.load(Ordering::Relaxed).then(|| self.generated(view, target))?
+        let is_behind = self.is_behind.load(Ordering::Relaxed) || self.write_clock.is_late();
+        is_behind.then(|| self.generated(view, target))?
     }
 
     /// The volfile as the view has it, before any filter. `None`: there is no such graph.

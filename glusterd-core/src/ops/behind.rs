@@ -44,7 +44,7 @@ impl PoolNodes {
             (true, true) => return Ok(()),
             (false, _) => (
                 held,
-                "and waits for a decision",
+                "and waits for a decision, or for its disk",
                 "'glusterd health' says which, unless it has just started",
             ),
             (true, false) => (

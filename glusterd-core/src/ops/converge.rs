@@ -10,7 +10,7 @@ use super::kept::{CATCH_UP_TIME, KeptVolumes};
 use super::progress::NodeProgress;
 use super::removed_bricks::RemovedBricks;
 use crate::membership::is_free;
-use crate::mirror::{Mirror, Observed, Report};
+use crate::mirror::{Mirror, Observed, Report, WRITE_LATE};
 use crate::model::{Brick, Volume, VolumeName};
 use crate::store::{Freshness, Store, VersionedView, View};
 use crate::supervise::{SNAPD, Supervisor};
@@ -226,17 +226,23 @@ impl Converger {
         view: &Arc<View>,
         grown: BTreeMap<VolumeName, u32>,
     ) -> Option<Report> {
+        let _clock = self.mirror.write_clock.start();
         let _one_writer = self.writing.lock().await;
         let is_held = !grown.is_empty();
         self.held.add(grown);
         let (this, new) = (self.clone(), view.clone());
-        let written = tokio::task::spawn_blocking(move || {
+        let mut written = tokio::task::spawn_blocking(move || {
             if new.freshness == Freshness::Current {
                 this.note_kept();
             }
             this.mirror.apply(old.as_deref(), &new, |volume| this.observed(&new, volume))
         });
-        match written.await {
+        let in_time = tokio::time::timeout(2 * WRITE_LATE, &mut written).await.ok();
+        if in_time.is_none() && !is_held {
+            // Their volfiles are made of the view meanwhile.
+            (self.announce)(Readers::Others);
+        }
+        match if let Some(done) = in_time { done } else { written.await } {
             Ok(report) => {
                 self.after_writing(&report, is_held);
                 Some(report)
@@ -368,7 +374,8 @@ impl Converger {
     pub async fn write_ports(self: &Arc<Self>, volume: &VolumeName, view: &Arc<View>) {
         let _one_writer = self.writing.lock().await;
         // The newest view: one that this worker has yet to see may have taken the folder away.
-        let Some(volume) = self.store.view().any_volume(volume.as_str()).cloned() else { return };
+        let newest = self.with_kept(&self.store.view());
+        let Some(volume) = newest.any_volume(volume.as_str()).cloned() else { return };
         let (this, observed) = (self.clone(), self.observed(view, &volume));
         let release = view.release;
         let observe = move || this.mirror.observe(release, &volume, &observed);

@@ -1,7 +1,7 @@
 //! Keys of messages that nobody reads any more, deleted many in one change.
 
 use crate::store::Store;
-use coord_api::{Key, Retry, Txn};
+use coord_api::{ErrorKind, Key, Retry, Txn};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -44,7 +44,7 @@ async fn delete(store: Arc<Store>, mut waiting: mpsc::Receiver<(Instant, Key)>) 
         // A daemon that starts would carry out the requests that have stayed.
         while let Err(error) = store.coordinator().txn(txn.clone()).await {
             tracing::debug!(%error, "old messages are not deleted");
-            if error.retry() != Retry::SameHandle {
+            if error.retry() != Retry::SameHandle && error.kind != ErrorKind::StorageFull {
                 break;
             }
             tokio::time::sleep(RETRY_PAUSE).await;

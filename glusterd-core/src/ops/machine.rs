@@ -21,6 +21,7 @@ pub struct MachineFacts {
     pub cluster: Option<Uuid>,
     /// It goes by another state of the pool, or of a volume, than the coordination service has.
     pub is_held: bool,
-    /// It has just started, and goes by its files until it has compared them with the coordination service.
+    /// It has just started, and goes by its files until it has compared them with the coordination service; or it is late
+    /// with writing them. Either passes soon as a rule.
     pub is_comparing: bool,
 }

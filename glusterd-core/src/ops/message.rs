@@ -117,6 +117,9 @@ pub(super) async fn send_response(
     Ok(true)
 }
 
+/// A master of the built-in store whose disk is full gives way to the others sooner. A service that stays full fails a request then.
+const FULL_DISK_TIME: Duration = Duration::from_secs(8);
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Insist {
     Always,
@@ -132,7 +135,7 @@ async fn write(
     insist: Insist,
     until: Instant,
 ) -> coord_api::Result<TxnOutcome> {
-    let mut unsure = false;
+    let (mut unsure, begun) = (false, Instant::now());
     loop {
         let mut error = match session.txn(txn.clone()).await {
             Ok(outcome) => return Ok(outcome),
@@ -141,10 +144,11 @@ async fn write(
         unsure |= error.is_unknown();
         let again = Instant::now() + AGAIN;
         let insists = unsure || insist == Insist::Always;
-        // A master of the built-in store whose disk is full gives way to the others within seconds.
-        let may_pass = error.retry() == Retry::SameHandle
-            || (insist == Insist::Always && error.kind == ErrorKind::StorageFull);
-        if !insists || !may_pass || again >= until {
+        let may_pass = match error.kind {
+            ErrorKind::StorageFull => insist == Insist::Always || begun.elapsed() < FULL_DISK_TIME,
+            _ => insists && error.retry() == Retry::SameHandle,
+        };
+        if !may_pass || again >= until {
             error.effect = if unsure { Effect::Unknown } else { error.effect };
             return Err(error);
         }
@@ -241,6 +245,7 @@ mod tests {
     async fn a_message_that_may_have_gone_out_is_waited_for() {
         let (unknown, none) = (Effect::Unknown, Effect::None);
         let outcomes = [
+            failed(ErrorKind::StorageFull, none),
             SENT,
             failed(ErrorKind::Timeout, unknown),
             failed(ErrorKind::Unavailable, none),

@@ -66,6 +66,9 @@ pub(super) const CATCH_UP: Duration = Duration::from_secs(2);
 /// An event takes milliseconds, and a busy machine its time.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(10);
 
+const STALLED: &str =
+    "The disk of its working directory takes no writes. It follows once that does.";
+
 pub(super) fn no_such_volume() -> Refusal {
     Refusal::staged("no such volume")
 }
@@ -101,7 +104,12 @@ impl LocalNode {
         }
         let mut progress = self.converger.progress();
         let reached = progress.wait_for(|p| p.reached(revision.0, volumes));
-        let failed = match tokio::time::timeout_at(until, reached).await {
+        let reached = tokio::select! {
+            biased;
+            reached = tokio::time::timeout_at(until, reached) => reached,
+            () = self.converger.mirror().write_clock.stalled() => return vec![(self.me(), format!("{HELD} {STALLED}"))],
+        };
+        let failed = match reached {
             Ok(Ok(progress)) => {
                 let failure = |name| progress.failure(revision.0, name);
                 volumes.iter().filter_map(failure).map(|text| (self.me(), text)).collect()

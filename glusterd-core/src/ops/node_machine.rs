@@ -33,7 +33,8 @@ impl LocalNode {
     pub(super) async fn machine_facts(&self) -> MachineFacts {
         let usage = timeout(DISK_TIMEOUT, self.host.brick_usage(&self.host.dirs().work, 0));
         let (usage, pool_with_session) = tokio::join!(usage, self.pool_with_session());
-        let is_comparing = *self.store.readiness().borrow() == Readiness::Comparing;
+        let is_comparing = *self.store.readiness().borrow() == Readiness::Comparing
+            || self.converger.mirror().write_clock.is_late();
         MachineFacts {
             is_comparing,
             free_bytes: usage.ok().and_then(Result::ok).map(|usage| usage.free_bytes),

@@ -154,10 +154,13 @@ fn raised(volume: &Volume, op_version: u32) -> Volume {
     volume
 }
 
+/// A change has room for a hundred records, of which some are of no volume.
+const EXPORTS_MAX: usize = 90;
+
 /// The pool with NFS-Ganesha, or without it and its exports.
 ///
 /// # Errors
-/// It is so already.
+/// It is so already; or the exports are too many for one change, which would be refused only after the servers were stopped.
 pub fn switch_ganesha(pool: &PoolOptions<'_>, on: bool) -> Result<OptionChange, Refusal> {
     let value = if on { "enable" } else { "disable" };
     if pool.global.options.value(SWITCH).unwrap_or("disable") == value {
@@ -167,6 +170,11 @@ pub fn switch_ganesha(pool: &PoolOptions<'_>, on: bool) -> Result<OptionChange, 
     global.options.set(SWITCH, value);
     global.version += 1;
     let exported = pool.volumes.values().filter(|volume| !on && wants_export(volume));
+    if exported.clone().count() > EXPORTS_MAX {
+        return Err(Refusal::staged(format!(
+            "More than {EXPORTS_MAX} volumes are exported. Take the others out first: 'gluster volume set VOLUME ganesha.enable off'."
+        )));
+    }
     let closed = exported.map(|volume| {
         let mut volume = Volume::clone(volume);
         volume.options.set(EXPORTED, "off");

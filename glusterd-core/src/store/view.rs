@@ -198,9 +198,12 @@ impl View {
 
     /// Server quorum does not wait for a member that stock's daemon did not count, while it is away and has no bricks.
     fn has_vote(&self, node: NodeId) -> bool {
-        node == self.me
-            || !self.global.without_vote.contains(&node)
-            || self.alive.contains(&node)
+        node == self.me || self.alive.contains(&node) || self.is_awaited(node)
+    }
+
+    /// Whether server quorum waits for the member also while it is away.
+    pub fn is_awaited(&self, node: NodeId) -> bool {
+        !self.global.without_vote.contains(&node)
             || self.volumes.values().any(|volume| volume.local_bricks(node).next().is_some())
     }
 

@@ -77,8 +77,10 @@ fn lost_settings_do_not_split_a_pool() {
     field.mount("a");
     let ran = bricks(&field);
 
-    exchange(&field, &[1], LOCAL);
-    holds(&field, 1, &["in a former one", "'[coordinator] url'", "coordinator keep"]);
+    for _start in 0..2 {
+        exchange(&field, &[1], LOCAL);
+        holds(&field, 1, &["in a former one", "'[coordinator] url'", "coordinator keep"]);
+    }
     exchange(&field, &[1], &url);
     exchange(&field, &[2], LOCAL);
     exchange(&field, &[3], LOCAL);

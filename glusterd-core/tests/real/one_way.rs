@@ -2,6 +2,7 @@
 //! and hears of no change.
 
 use super::field::{Backend, CLIENT, Field, Plan, SETTLE, address};
+use super::findings::{OWN_DISK, Thaw};
 use super::forming::bricks;
 use super::network::{hold, silent_name_server};
 use super::sandbox::{Kind, Sandbox};
@@ -157,6 +158,38 @@ fn a_long_session_does_not_hide_that_a_member_has_lost_the_service() {
     let refused = field.gluster(1, "volume add-brick v node2:/srv/b/v force");
     assert!(refused.exit != 0 && refused.err.contains("runs on node3 without"), "{refused:?}");
     assert!(!field.must(1, "volume info v").contains("node2:"));
+}
+
+/// The third node has no brick, and is the mount's server of volfiles. It keeps its session.
+#[test]
+fn a_node_whose_working_directory_is_frozen_hides_no_brick_from_its_mounts() {
+    let field = Field::new(Plan::of(Backend::Etcd, 3));
+    let (work, node) = ("/var/lib/glusterd", field.node(3));
+    let own_disk = format!("{OWN_DISK} && cp -a {work}/. /mnt/m && mount --bind /mnt/m {work}");
+    assert_eq!(node.sh(&own_disk).exit, 0);
+    field.each(&[1, 2, 3], |node| field.start(node));
+    field.await_other_service();
+    field.form_pool(3);
+    field.must(1, "volume create v node1:/srv/b/v force");
+    field.must(1, "volume create w node3:/srv/b/w force");
+    ["v", "w"].iter().for_each(|name| drop(field.must(1, &format!("volume start {name}"))));
+    field.agree(&[1, 2, 3]).unwrap();
+    assert_eq!(field.client.sh("glusterfs -s node3 --volfile-id v /mnt/m").exit, 0);
+    let thaw = Thaw(node);
+    assert_eq!(node.sh("fsfreeze --freeze /mnt/m").exit, 0);
+    field.must(1, "volume add-brick v node2:/srv/b/v force");
+    field.client.until("the mount knows the brick", SETTLE, |it| {
+        it.sh("grep -q 'remote-host node2' /mnt/m/.meta/graphs/active/volfile").exit == 0
+    });
+    let told = field.gluster(1, "volume stop w");
+    assert!(told.exit != 0 && told.err.contains("takes no writes"), "{told:?}");
+    let told = field.gluster(1, "volume add-brick v node2:/srv/b/more force");
+    assert!(told.exit != 0 && told.err.contains("for its disk"), "{told:?}");
+    field.node(1).until("it is named", SETTLE, |it| {
+        it.sh("glusterd health").out.contains("workdir-unusable")
+    });
+    drop(thaw);
+    node.until("it follows", SETTLE, |it| it.sh("pgrep -x glusterfsd").exit != 0);
 }
 
 /// To the pool, a server of volfiles that is frozen, or cut off both ways, looks like one that is dead.

@@ -72,7 +72,7 @@ fn server_quorum_does_not_wait_for_peers_that_stock_did_not_count() {
     with_volume(&field);
     field.must(1, "volume set a cluster.server-quorum-type server");
     let leftovers = "for state in 4 6; do id=00000000-0000-4000-8000-00000000000$state; \
-        printf 'uuid=%s\\nstate=%s\\nhostname1=10.9.8.%s\\n' $id $state $state > /var/lib/glusterd/peers/$id; done";
+        printf 'uuid=%s\\nstate=%s\\nhostname1=client\\n' $id $state > /var/lib/glusterd/peers/$id; done";
     field.all().for_each(|node| must(field.node(node), leftovers));
     let ran = bricks(&field, &[1, 2]);
     install_ours(&field, &[1, 2, 3]);
@@ -83,6 +83,16 @@ fn server_quorum_does_not_wait_for_peers_that_stock_did_not_count() {
     field.start(1);
     sleep(Duration::from_secs(55));
     assert_eq!(bricks(&field, &[1, 2]), ran, "{}", field.logs());
+
+    // Back at stock's daemon, two nodes are a quorum as before.
+    [1, 2].iter().for_each(|node| field.cut_power(*node));
+    [1, 2].iter().for_each(|node| must(field.node(*node), STOCK));
+    field.until("stock's start their bricks", SETTLE, |field| {
+        bricks(field, &[1, 2]).iter().all(|it| !it.is_empty())
+    });
+    let ran = bricks(&field, &[1, 2]);
+    sleep(Duration::from_secs(10));
+    assert_eq!(bricks(&field, &[1, 2]), ran);
 }
 
 /// The built-in store still has the second node's last session.

@@ -12,7 +12,7 @@
 //! | `snapshot-id=NAME ID` | which snapshot has the name |
 //! | `peer=UUID` | |
 //! | `names=UUID DIGEST` | the names in a peer's file |
-//! | `without-vote=UUID` | server quorum does not wait for this peer, which its file cannot say |
+//! | `without-vote=UUID` | server quorum does not wait for this peer |
 //! | `trash=TIME` | of the folder by which every daemon deletes volumes; stock's then removes it |
 
 use super::{Note, Written};

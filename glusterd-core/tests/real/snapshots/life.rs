@@ -396,8 +396,15 @@ fn a_copy_of_a_snapshots_folder_is_not_taken_over() {
     must(&machine, "umount /mnt/m");
     machine.must("snapshot create s v no-timestamp");
     machine.end("TERM");
-    must(&machine, "cd /var/lib/glusterd; rm -r coordination; cp -a snaps/s snaps/old_s");
+    let unfinished = "cp -a snaps/s snaps/half; sed -i s/^status=2/status=1/ snaps/half/info";
+    must(
+        &machine,
+        &format!(
+            "cd /var/lib/glusterd; rm -r coordination; cp -a snaps/s snaps/old_s; {unfinished}"
+        ),
+    );
     machine.start();
+    must(&machine, "grep 'snaps/half' /var/log/glusterfs/glusterd.log | grep 'left out'");
     machine.must("volume set v user.mark 1");
     assert_eq!(machine.must("snapshot list"), "s\n");
 }
