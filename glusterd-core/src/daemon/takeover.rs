@@ -216,6 +216,7 @@ impl Takeover {
         earlier: &mut EarlierAttempts,
     ) -> Option<Question> {
         let bootstrap = self.bootstrap.as_ref()?;
+        self.lineage.files.expect_other_pool();
         let mut is_decided = false;
         if let Some(question) = self.against_beginning().await {
             is_decided = self.decisions.made(&question).await == Some(Side::Files);

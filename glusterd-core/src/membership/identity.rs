@@ -19,6 +19,7 @@ use crate::store::{GenerationId, Pool, PoolMembership, Readiness, Store};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::Mutex;
 use uuid::Uuid;
 
@@ -158,6 +159,7 @@ pub struct IdentityFiles {
     /// What the node was when it started.
     first: PoolMembership,
     written: Mutex<FoundIdentity>,
+    expects_other_pool: AtomicBool,
 }
 
 /// What the files say.
@@ -176,7 +178,11 @@ impl IdentityFiles {
             identity.noted_by_other.unwrap_or((identity.pool, identity.generation));
         let generation = generation.map(|generation| (pool, generation));
         let written = FoundIdentity { place: None, generation, service: None };
-        IdentityFiles { first: place(&identity), written: Mutex::new(written) }
+        IdentityFiles {
+            first: place(&identity),
+            written: Mutex::new(written),
+            expects_other_pool: AtomicBool::default(),
+        }
     }
 
     /// Returns when the files say who the node is: before anybody else relies on it.
@@ -249,9 +255,17 @@ impl IdentityFiles {
         if self.is_in_doubt(store, now).await { Ok(()) } else { self.write(host, now).await }
     }
 
+    /// The node asks the peers that its files name to fetch it, so the pool that it comes into is not in doubt. A restart has to know that
+    /// it has come, and compare its files again.
+    pub fn expect_other_pool(&self) {
+        self.expects_other_pool.store(true, Ordering::Relaxed);
+    }
+
     async fn is_in_doubt(&self, store: &Store, now: PoolMembership) -> bool {
         let is_ready = *store.readiness().borrow() == Readiness::Ready;
-        !is_ready && self.written.lock().await.generation.is_some_and(|(pool, _)| pool != now.pool)
+        !is_ready
+            && !self.expects_other_pool.load(Ordering::Relaxed)
+            && self.written.lock().await.generation.is_some_and(|(pool, _)| pool != now.pool)
     }
 
     /// Follows the node where others know it already: before it shows itself in another pool.

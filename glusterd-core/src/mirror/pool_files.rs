@@ -26,6 +26,7 @@ impl Mirror {
                 // A node that has forgotten its peers after a power cut would look for them in vain.
                 let path = self.work.join(format!("peers/{}", peer.id));
                 report.note(&path, disk::put_synced(&path, text));
+                self.write_clock.restart();
             }
         }
         let stay = |old: &View| old.peers.keys().all(|id| view.peers.contains_key(id));

@@ -284,9 +284,10 @@ pub fn peer(peer: &Peer) -> String {
     peer_in_state(peer, peer.state.code())
 }
 
-/// The same of a peer that server quorum does not wait for. Stock's daemon counts none that is `Sent and Received peer request`.
+/// The same of a peer that server quorum does not wait for. Stock's daemon counts none that is `Accepted peer request`, and takes it up again
+/// when it connects.
 pub fn peer_without_vote(peer: &Peer) -> String {
-    peer_in_state(peer, 5)
+    peer_in_state(peer, 4)
 }
 
 fn peer_in_state(peer: &Peer, state: u32) -> String {

@@ -267,6 +267,7 @@ impl Mirror {
 
     /// `done`: whether the file or the folder was changed.
     pub(super) fn flush_later(&self, path: &Path, done: io::Result<bool>, report: &mut Report) {
+        self.write_clock.restart();
         if report.note(path, done) == Some(true) {
             self.unsynced.lock().insert(path.to_owned());
         }

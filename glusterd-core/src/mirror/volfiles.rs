@@ -71,7 +71,7 @@ impl Mirror {
                 continue;
             }
             let path = dir.join(name);
-            let text = self.filtered(&path, text.clone());
+            let text = self.write_clock.without(|| self.filtered(&path, text.clone()));
             // The node may have got a former name back.
             let done = match linked_volfile(&path) {
                 Some(_) => disk::remove(&path).and_then(|_| disk::put(&path, text)),
@@ -103,7 +103,10 @@ impl Mirror {
             let is_needed = view.volumes.values().any(|it| service.serves(it) && has_work(it));
             let done = if is_needed {
                 match volgen::service_graph(&view.volumes, service, &facts) {
-                    Ok(graph) => disk::put(&path, self.filtered(&path, graph.text())),
+                    Ok(graph) => disk::put(
+                        &path,
+                        self.write_clock.without(|| self.filtered(&path, graph.text())),
+                    ),
                     Err(error) => Err(io::Error::other(error)),
                 }
             } else {

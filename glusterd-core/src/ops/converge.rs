@@ -7,10 +7,11 @@
 use super::changed::{all_volumes, changed_volumes, on_disk};
 use super::held::{HELD_MAX, Held, joined};
 use super::kept::{CATCH_UP_TIME, KeptVolumes};
+use super::late_files::{announce_while_late, write_timed};
 use super::progress::NodeProgress;
 use super::removed_bricks::RemovedBricks;
 use crate::membership::is_free;
-use crate::mirror::{Mirror, Observed, Report, WRITE_LATE};
+use crate::mirror::{Mirror, Observed, Report};
 use crate::model::{Brick, Volume, VolumeName};
 use crate::store::{Freshness, Store, VersionedView, View};
 use crate::supervise::{SNAPD, Supervisor};
@@ -226,23 +227,26 @@ impl Converger {
         view: &Arc<View>,
         grown: BTreeMap<VolumeName, u32>,
     ) -> Option<Report> {
-        let _clock = self.mirror.write_clock.start();
-        let _one_writer = self.writing.lock().await;
         let is_held = !grown.is_empty();
-        self.held.add(grown);
         let (this, new) = (self.clone(), view.clone());
-        let mut written = tokio::task::spawn_blocking(move || {
+        let write = move || {
             if new.freshness == Freshness::Current {
                 this.note_kept();
             }
             this.mirror.apply(old.as_deref(), &new, |volume| this.observed(&new, volume))
-        });
-        let in_time = tokio::time::timeout(2 * WRITE_LATE, &mut written).await.ok();
-        if in_time.is_none() && !is_held {
-            // Their volfiles are made of the view meanwhile.
-            (self.announce)(Readers::Others);
-        }
-        match if let Some(done) = in_time { done } else { written.await } {
+        };
+        let written = async {
+            let _one_writer = self.writing.lock().await;
+            self.held.add(grown);
+            write_timed(&self.mirror, write).await
+        };
+        let announce = || (self.announce)(Readers::Others);
+        let unannounced = is_held.then_some(view.revision);
+        let written = tokio::select! {
+            written = written => written,
+            never = announce_while_late(&self.store, &self.mirror, unannounced, announce) => match never {},
+        };
+        match written {
             Ok(report) => {
                 self.after_writing(&report, is_held);
                 Some(report)
@@ -379,8 +383,7 @@ impl Converger {
         let (this, observed) = (self.clone(), self.observed(view, &volume));
         let release = view.release;
         let observe = move || this.mirror.observe(release, &volume, &observed);
-        let written = tokio::task::spawn_blocking(observe);
-        if let Ok(report) = written.await {
+        if let Ok(report) = write_timed(&self.mirror, observe).await {
             self.after_writing(&report, false);
         }
     }

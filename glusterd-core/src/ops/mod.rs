@@ -25,6 +25,7 @@ mod ganesha_files;
 mod held;
 mod kept;
 mod lagging;
+mod late_files;
 mod late_requests;
 mod machine;
 mod mailbox;

@@ -95,6 +95,29 @@ fn server_quorum_does_not_wait_for_peers_that_stock_did_not_count() {
     assert_eq!(bricks(&field, &[1, 2]), ran);
 }
 
+/// The third node has no brick, was rejected, and is off while the others run this daemon.
+#[test]
+fn stock_takes_up_a_peer_again_that_had_no_vote() {
+    let field = Field::new(Plan::of(Backend::Etcd, 3));
+    start_stock(&field);
+    field.all().for_each(|node| field.node(node).end("TERM"));
+    let reject = "cd /var/lib/glusterd/peers && sed -i s/^state=3/state=6/ $(grep -l =node3 *)";
+    [1, 2].iter().for_each(|node| must(field.node(*node), reject));
+    field.each(&[1, 2], |node| field.start(node));
+    for node in [1, 2] {
+        field.node(node).until("its file is written", SETTLE, |it| {
+            it.sh("grep -q state=6 /var/lib/glusterd/peers/*").exit != 0
+        });
+    }
+    [1, 2].iter().for_each(|node| field.node(*node).end("TERM"));
+    field.all().for_each(|node| must(field.node(node), STOCK));
+    field.until("all are members", SETTLE, |field| {
+        field.all().all(|node| {
+            field.must(node, "peer status").matches("Peer in Cluster (Connected)").count() == 2
+        })
+    });
+}
+
 /// The built-in store still has the second node's last session.
 #[test]
 fn a_pool_that_stock_has_shrunk_to_one_node_keeps_its_brick() {
