@@ -9,6 +9,7 @@
 
 use super::process_client::ProcessCall;
 use super::record::Watched;
+use super::shd::is_served;
 use super::supervisor::Supervisor;
 use crate::model::{Kind, Volume, VolumeName};
 use crate::rpc::Dict;
@@ -76,22 +77,18 @@ fn request(volume: &Volume, view: &View) -> Option<Dict> {
 }
 
 impl Supervisor {
-    /// Notes the bricks of the volumes that the self-heal daemon serves, and plans requests where some
-    /// are new since the last time.
-    pub(super) fn heal_after_changes<'v>(
-        self: &Arc<Supervisor>,
-        view: &View,
-        served: impl Iterator<Item = &'v Arc<Volume>>,
-    ) {
+    /// Notes the bricks of the started volumes, and plans requests where some are new since the last time. Volumes without copies
+    /// count too: with their first ones the self-heal daemons of all nodes start at the same moment.
+    pub(super) fn heal_after_changes(self: &Arc<Supervisor>, view: &View) {
         let mut watched = self.healing.lock();
         let mut left = std::mem::take(&mut *watched);
-        for volume in served {
+        for volume in view.volumes.values().filter(|volume| volume.is_started()) {
             let now = bricks(volume);
             let kept = match left.remove(&volume.name) {
                 Some(known) if !has_new(&known.bricks, &now) => Watched { bricks: now, ..known },
                 known => {
                     // Seen for the first time: the daemon that starts with it crawls by itself.
-                    let changed = known.is_some();
+                    let changed = known.is_some() && is_served(volume);
                     let input = request(volume, view).filter(|_| changed);
                     let requests = input.map(|input| self.requests(volume, view, input));
                     Watched { bricks: now, _requests: requests }

@@ -44,8 +44,7 @@ impl Supervisor {
                 }
             }
         }
-        let served = view.volumes.values().filter(|volume| shd::is_served(volume));
-        self.heal_after_changes(view, served);
+        self.heal_after_changes(view);
         let stamp = shd::served_stamp(view);
         let decide = || VecDeque::from(shd::decide(&shapes, &stamp, self.shd.lock().as_ref()));
         let (mut moves, mut is_renewed) = (decide(), false);

@@ -715,3 +715,12 @@ async fn a_slow_snapshot_does_not_unmount_the_volume_that_was_restored_from_it()
     node.supervisor.unmount_bricks(&former, &own_name).await.unwrap();
     assert!(node.host.fs.lstat("/run/gluster/snaps/ab/brick1/b").is_ok());
 }
+
+#[tokio::test]
+async fn the_first_copies_of_a_volume_are_healed_on_request() {
+    let mut node = SupervisedNode::new(vec![volume("v", &["/a"])]).await;
+    node.converge().await;
+    node.change("v", |single| *single = volume("v", &["/a", "/b"]));
+    node.converge().await;
+    assert!(node.supervisor.healing.lock()[&name("v")]._requests.is_some());
+}
