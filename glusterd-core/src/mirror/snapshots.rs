@@ -18,8 +18,8 @@ use std::sync::Arc;
 
 /// Of a snapshot with another status than "in use". Facts: glusterd-store.c:3327, :4726 (v10.3).
 const UNFINISHED: &str = "stock's daemon was stopped while it made, deleted or restored this snapshot, and it is left out. Move the folder out \
-    of snaps: stock's daemon would remove its bricks, or not start once its volume is deleted. The files in its folder bricks name the \
-    devices: remove those that 'gluster volume status all detail' does not show";
+    of snaps: stock's daemon would remove its bricks, or not start once its volume is deleted. Its devices stay: after a restore that was \
+    cut short they have the volume's files";
 
 impl Mirror {
     pub(super) fn snapshot_folder(&self, name: &SnapshotName) -> PathBuf {

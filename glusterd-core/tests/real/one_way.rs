@@ -160,7 +160,7 @@ fn a_long_session_does_not_hide_that_a_member_has_lost_the_service() {
     assert!(!field.must(1, "volume info v").contains("node2:"));
 }
 
-/// The third node has no brick, and is the mount's server of volfiles. It keeps its session.
+/// The third node has no brick of the mounted volume, and is the mount's server of volfiles. It keeps its session.
 #[test]
 fn a_node_whose_working_directory_is_frozen_hides_no_brick_from_its_mounts() {
     let field = Field::new(Plan::of(Backend::Etcd, 3));
