@@ -302,6 +302,7 @@ fn volume() -> Volume {
         quota: QuotaList::default(),
         snap_max_hard_limit: 256,
         restored_from_snap: Default::default(),
+        restored_from_name: None,
         snapshot: None,
         start_epoch: 0,
         forced_at: Vec::new(),

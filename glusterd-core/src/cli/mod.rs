@@ -5,6 +5,7 @@
 
 mod absent_daemons;
 mod add_brick;
+mod address_family;
 mod bitrot;
 mod brick_needs;
 mod brick_translators;

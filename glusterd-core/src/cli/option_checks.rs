@@ -1,6 +1,7 @@
 //! The checks of a change of options, in the order in which they refuse. `volume set` and `volume reset` share them, and a further one goes here.
 
 use super::absent_daemons::names_of_away;
+use super::address_family::refuse_family_without_addresses;
 use super::brick_needs::{check_changed_needs, refuse_snapd_at_other_port};
 use super::brick_translators::refuse_other_translators;
 use super::compression::check_compression;
@@ -39,6 +40,7 @@ pub async fn check_option_change(
     }
     refuse_unreadable_changelog(cx.view, change)?;
     refuse_snapd_at_other_port(cx.view, change)?;
+    refuse_family_without_addresses(cx, change).await?;
     check_changed_needs(cx, change).await?;
     if file_checks == FileChecks::Made {
         check_shards(cx, change).await?;

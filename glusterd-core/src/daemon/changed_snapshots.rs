@@ -1,10 +1,10 @@
-//! Snapshots that another daemon has made or deleted while it ran on this node, against those of the coordination service.
+//! Snapshots that another daemon has made, switched or deleted while it ran on this node, against those of the coordination service.
 
 use super::changes::{Compared, Comparison};
 use super::decision::risk_line;
 use crate::boot::Side;
 use crate::mirror::{ChangedSnapshot, Changes};
-use crate::model::{VolumeName, VolumeSnapshot};
+use crate::model::{Volume, VolumeName, VolumeSnapshot};
 use crate::store::{Edit, View};
 use coord_api::Result;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ fn judge(changed: &ChangedSnapshot, there: Option<uuid::Uuid>, was_taken: bool) 
         (_, Some(_), None) => SnapshotVerdict::Take,
         (was, Some(_), there) if was == there => SnapshotVerdict::Take,
         (_, Some(_), Some(_)) => SnapshotVerdict::Undecided,
-        (was, None, there) if was == there => SnapshotVerdict::Forget,
+        (was, None, there) if was == there || was.is_none() => SnapshotVerdict::Forget,
         (_, None, _) => SnapshotVerdict::Keep,
     }
 }
@@ -46,7 +46,9 @@ impl Comparison<'_> {
             };
             let verdict = judge(changed, there.map(|there| there.id), was_taken);
             let is_doubtful = verdict == SnapshotVerdict::Forget
-                && (self.backups.may_lack_snapshots || self.has_lost_peers);
+                && (self.backups.may_lack_snapshots
+                    || self.has_lost_peers
+                    || changed.was.is_none());
             let verdict = match (verdict, self.decided) {
                 (_, None) if is_doubtful => SnapshotVerdict::Undecided,
                 (_, Some(Side::Service)) if is_doubtful => SnapshotVerdict::Keep,
@@ -99,6 +101,22 @@ impl Comparison<'_> {
         let taken = self.taken(&self.versioned.pool.taken(&files.volume.name)).await?;
         Ok(taken.is_some_and(|taken| taken.id == files.id))
     }
+}
+
+/// Snapshots that another daemon has activated or deactivated, which raises the version of their volume. A node that is merely behind
+/// has a lower one.
+pub(super) fn switched_snapshots(files: &View, there: &View) -> Vec<Edit> {
+    let switched = |known: &Arc<VolumeSnapshot>| {
+        let own = &files.snapshots.get(&known.name).filter(|own| own.id == known.id)?.volume;
+        (own.version > known.volume.version).then(|| {
+            let mut volume = Volume::clone(&known.volume);
+            (volume.status, volume.version) = (own.status, own.version);
+            volume.start_epoch += u64::from(own.is_started());
+            let volume = Arc::new(volume);
+            Edit::PutSnapshot(Box::new(VolumeSnapshot { volume, ..VolumeSnapshot::clone(known) }))
+        })
+    };
+    there.snapshots.values().filter_map(switched).collect()
 }
 
 /// Those of volumes that the service has an earlier state of, and which it therefore does not know.

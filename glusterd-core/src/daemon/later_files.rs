@@ -3,8 +3,8 @@
 use super::lineage::NewBeginning;
 use super::takeover::Takeover;
 use crate::membership::is_free;
-use crate::mirror::{Changed, Changes, options_state, volume_state};
-use crate::model::{Volume, VolumeId, VolumeName};
+use crate::mirror::{Changed, ChangedSnapshot, Changes, options_state, volume_state};
+use crate::model::{NodeId, Volume, VolumeId, VolumeName, VolumeSnapshot};
 use crate::store::{VersionedView, View};
 use coord_api::Result;
 use std::sync::Arc;
@@ -28,13 +28,18 @@ impl Takeover {
             // Files of one pool that come together, whoever wrote them.
             let volumes = self.loaded.all_by_others();
             let joined = self.loaded.view.others().map(|peer| peer.id).collect();
-            let snapshots =
-                if has_left { self.loaded.changes.snapshots.clone() } else { Vec::new() };
+            let mut snapshots = self.loaded.changes.snapshots.clone();
+            if !has_left {
+                self.add_other_snapshots(view, &mut snapshots);
+            }
             Changes {
                 volumes,
                 joined,
                 snapshots,
-                options: self.later_options(view),
+                options: match self.begins_apart(versioned) {
+                    true => Some(self.options_after(view)),
+                    false => self.later_options(view),
+                },
                 unbefriended: self.loaded.changes.unbefriended.clone(),
                 ..Changes::default()
             }
@@ -56,6 +61,55 @@ impl Takeover {
         changes.is_of_other_pool
             && (versioned.pool != self.identity.pool || versioned.view.others().next().is_none())
             && !changes.left.iter().any(|node| versioned.view.peers.contains_key(node))
+    }
+
+    /// Whether such a node is alone in the service. The record there is a copy of its former pool's, and its files say what counts now.
+    pub(super) fn begins_apart(&self, versioned: &VersionedView) -> bool {
+        self.has_left_for_other_pool(versioned) && versioned.view.others().next().is_none()
+    }
+
+    /// The op-version in the files, if it is meant for the pool in which the service has this node.
+    pub(super) fn op_version_for(
+        &self,
+        versioned: &VersionedView,
+        changes: &Changes,
+    ) -> Option<u32> {
+        let (files, view) = (&self.loaded.view, &versioned.view);
+        // A node that is probed notes its pool before it writes that pool's op-version and peers.
+        let is_named = |id: &NodeId| files.peers.contains_key(id) || changes.left.contains(id);
+        let names_member = view.others().any(|it| is_named(&it.id));
+        let is_meant = match versioned.pool == self.identity.pool {
+            true => names_member || view.others().next().is_none(),
+            // The node that has begun the pool may have been installed anew, and have known neither volumes nor their op-version.
+            false => names_member && !files.volumes.is_empty() || self.begins_apart(versioned),
+        };
+        self.identity.op_version.filter(|_| is_meant)
+    }
+
+    /// The options in the files, as a change of those in `view` whatever their version is.
+    fn options_after(&self, view: &View) -> Changed<()> {
+        let mut now = options_state(&self.loaded.view.global);
+        now.version = now.version.max(view.global.version);
+        Changed { what: (), was: Some(options_state(&view.global)), now: Some(now) }
+    }
+
+    /// Adds the snapshots that only one side has, where the files are compared with a pool that has begun without them.
+    fn add_other_snapshots(&self, view: &View, changed: &mut Vec<ChangedSnapshot>) {
+        let files = &self.loaded.view;
+        let is_whole = self.shows_deletions() && self.loaded.damage.is_empty();
+        let is_missing = |it: &&Arc<VolumeSnapshot>| {
+            is_whole
+                && !files.snapshots.contains_key(&it.name)
+                && files.volumes.contains_key(it.parent())
+                && it.volume.local_bricks(view.me).next().is_some()
+        };
+        let own = files.snapshots.values().map(|it| (&it.name, Some(it.id)));
+        let missing = view.snapshots.values().filter(is_missing).map(|it| (&it.name, None));
+        for (name, now) in own.chain(missing) {
+            if changed.iter().all(|known| known.name != *name) {
+                changed.push(ChangedSnapshot { name: name.clone(), was: None, now });
+            }
+        }
     }
 
     /// Whether such a node is still in the former pool's built-in store, which is about to take it out. What it wrote there would be lost.
@@ -129,12 +183,18 @@ impl Takeover {
         (files.version > view.global.version).then_some(Changed { what: (), was: None, now })
     }
 
-    /// Volumes with bricks here that are not in the files, where this daemon has no note of what it wrote: another one may
-    /// have deleted them after the package was purged. A node without any files has lost them.
-    fn missing(&self, view: &View) -> Vec<Changed<VolumeName>> {
+    /// Whether another daemon may have deleted what the files lack, and this one has no note of what it wrote, as after the package was
+    /// purged. A node without any files has lost them.
+    fn shows_deletions(&self) -> bool {
         let files = &self.loaded.view;
         let is_lost = files.volumes.is_empty() && files.others().next().is_none();
-        if self.loaded.has_note || self.identity.generation.is_some() || is_lost {
+        !self.loaded.has_note && self.identity.generation.is_none() && !is_lost
+    }
+
+    /// Volumes with bricks here that another daemon may have deleted so.
+    fn missing(&self, view: &View) -> Vec<Changed<VolumeName>> {
+        let files = &self.loaded.view;
+        if !self.shows_deletions() {
             return Vec::new();
         }
         let is_missing = |name: &&VolumeName| {

@@ -158,7 +158,7 @@ pub fn taken_volume(files: &Volume, there: Option<&Volume>) -> Volume {
     if volume.version <= there.version {
         volume.version = there.version + 1;
     }
-    volume.start_epoch = there.start_epoch;
+    volume.start_epoch = volume.start_epoch.max(there.start_epoch);
     volume.forced_at.clone_from(&there.forced_at);
     volume.former_expressions.clone_from(&there.former_expressions);
     volume.accept_version(files.version);

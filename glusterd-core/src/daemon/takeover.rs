@@ -15,7 +15,7 @@ use super::unversioned::FoundAtStart;
 use crate::boot::Side;
 use crate::membership::{BeginOrder, CallingEnd, Identity, OwnStore, PoolBootstrap, is_free};
 use crate::mirror::{Changed, Changes, Loaded};
-use crate::model::{NodeId, Peer};
+use crate::model::Peer;
 use crate::ops::{CATCH_UP_TIME, Converger};
 use crate::store::{CommitError, Edit, Generation, Readiness, Store, VersionedView};
 use coord_api::{Health, Result, Retry, Revision};
@@ -258,7 +258,9 @@ impl Takeover {
             }
         }
         let (written_names, is_first_start) = (&written_names, !self.loaded.has_note);
-        let found = FoundAtStart { files, written_names, moving: &moving, fsids, is_first_start };
+        let (moving, served_by_stock) = (&moving, &self.loaded.served_by_stock);
+        let found =
+            FoundAtStart { files, written_names, moving, served_by_stock, fsids, is_first_start };
         let edits = found.edits(&versioned.view);
         for edit in &edits {
             if let Edit::PutPeer(Peer { id, hostnames, .. }) = edit {
@@ -309,12 +311,7 @@ impl Takeover {
         let mut edits = self.unnamed(versioned).await?;
         let coordinator = self.store.coordinator();
         let Loaded { view: files, beside, backups, rejected, .. } = &self.loaded;
-        // A node that is probed notes its pool before it writes that pool's op-version and peers.
-        let is_named = |id: &NodeId| files.peers.contains_key(id) || changes.left.contains(id);
-        let mut others = versioned.view.others().peekable();
-        let is_of_pool = versioned.pool == self.identity.pool
-            && (others.peek().is_none() || others.any(|it| is_named(&it.id)));
-        let op_version = self.identity.op_version.filter(|_| is_of_pool);
+        let op_version = self.op_version_for(versioned, changes);
         let has_lost_peers = !changes.left.is_empty();
         let mut comparison = Comparison {
             coordinator,

@@ -82,7 +82,26 @@ impl DaemonParts {
             bind_address: self.local.bind_address.clone(),
             ttl,
         };
-        tokio::spawn(announcement.keep_up(self.announced.clone(), stop))
+        self.announce_until(announcement, stop)
+    }
+
+    /// After `stop` no command is committed any more, and bricks do not wait for a snapshot.
+    fn announce_until(
+        &self,
+        announcement: Announcement,
+        stop: CancellationToken,
+    ) -> JoinHandle<()> {
+        let (engine, local) = (self.engine.clone(), self.local.clone());
+        let withdrawal = CancellationToken::new();
+        let announced = announcement.keep_up(self.announced.clone(), withdrawal.clone());
+        let ending = async move {
+            stop.cancelled().await;
+            // First: the end of the session cuts short what commands wait for.
+            engine.close();
+            withdrawal.cancel();
+            local.let_all_writers_go().await;
+        };
+        tokio::spawn(async { tokio::join!(announced, ending).0 })
     }
 
     /// Registers what this node sees of itself.
@@ -95,6 +114,7 @@ impl DaemonParts {
         let converger = self.converger.clone();
         let source = ReportSource {
             kept: Arc::new(move || converger.kept()),
+            is_encrypted: self.local.calling_end.tls.is_some(),
             store: self.store.clone(),
             own_store: self.local.own_store.clone(),
             supervisor: self.supervisor.clone(),

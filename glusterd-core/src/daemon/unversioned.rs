@@ -5,6 +5,7 @@
 //! nor the limits. So no node's files speak for the pool, and every node adds what its own say: a removal that is through
 //! on one node may have left files on another.
 
+use super::changed_snapshots::switched_snapshots;
 use super::readdressed::renamed_hosts;
 use super::reconcile::{has_missed_limits, sessions_of_stock};
 use crate::mirror::names_digest;
@@ -21,6 +22,8 @@ pub(super) struct FoundAtStart<'a> {
     pub written_names: &'a BTreeMap<NodeId, u64>,
     /// Volumes whose rebalance process runs here.
     pub moving: &'a BTreeSet<VolumeName>,
+    /// Volumes that stock's daemon has served since this one wrote their files.
+    pub served_by_stock: &'a BTreeSet<VolumeName>,
     /// The file systems of this node's bricks, by their paths, where the service does not know them.
     pub fsids: &'a BTreeMap<String, u64>,
     /// This daemon has never written the files. Otherwise it sees what others have changed of the limits.
@@ -31,7 +34,10 @@ impl FoundAtStart<'_> {
     /// What the service (`there`) has yet to know.
     pub fn edits(&self, there: &View) -> Vec<Edit> {
         let volumes = there.volumes.values().flat_map(|volume| self.of_volume(there, volume));
-        volumes.chain(self.edited_names(there)).collect()
+        volumes
+            .chain(self.edited_names(there))
+            .chain(switched_snapshots(self.files, there))
+            .collect()
     }
 
     /// Administrators give a pool other addresses by editing the files of volumes and peers. That shows where the service still
@@ -88,17 +94,30 @@ impl FoundAtStart<'_> {
         for brick in after.bricks.iter_mut().filter(|it| it.node == there.me && it.fsid == 0) {
             brick.fsid = self.fsids.get(&brick.path).copied().unwrap_or(0);
         }
+        if let Some(task) = after.task.as_mut().filter(|it| self.was_stopped(it, own, volume)) {
+            (task.status, task.over) = (DefragStatus::Stopped, true);
+        }
         let mut ended = None;
         if let Some(own) = own.task.as_ref().filter(|own| !own.id.is_nil())
             && !there.progress.contains_key(&(own.id, there.me))
             && volume.nodes_of_task(own).contains(&there.me)
-            && let Some(task) = self.task_with(own, volume)
+            && let Some(task) = self.task_with(own, &after)
         {
             ended = self.files.progress.get(&(task.id, there.me)).copied();
             after.task = Some(task);
         }
         let changed = (after != *volume).then(|| Edit::PutVolume(Box::new(after)));
         changed.into_iter().chain(ended.map(Edit::PutProgress)).collect()
+    }
+
+    /// Whether stock's daemon has stopped the service's `task`: it forgets a rebalance then, under the same version. No rebalance begins
+    /// while one of its nodes is away, so the files `own` have had it.
+    fn was_stopped(&self, task: &Task, own: &Volume, there: &Volume) -> bool {
+        task.is_running()
+            && task.kind != TaskKind::RemoveBrick
+            && self.served_by_stock.contains(&own.name)
+            && there.nodes_of_task(task).contains(&self.files.me)
+            && own.task.as_ref().is_none_or(|it| it.id != task.id)
     }
 
     /// The volume's task, with how `own` stands here. `None`: that one is of the past.
@@ -159,6 +178,7 @@ mod tests {
             files: &files,
             written_names: &BTreeMap::new(),
             fsids: &BTreeMap::new(),
+            served_by_stock: &BTreeSet::new(),
             moving: &moving,
             is_first_start: true,
         }
@@ -200,6 +220,7 @@ mod tests {
                 files: &with(own),
                 written_names: &BTreeMap::new(),
                 fsids: &BTreeMap::new(),
+                served_by_stock: &BTreeSet::new(),
                 moving: &BTreeSet::new(),
                 is_first_start,
             };
@@ -226,8 +247,14 @@ mod tests {
         };
         let limits = |files: View| {
             let (written_names, fsids, moving) = &Default::default();
-            let found =
-                FoundAtStart { files: &files, written_names, fsids, moving, is_first_start: true };
+            let found = FoundAtStart {
+                files: &files,
+                written_names,
+                fsids,
+                moving,
+                served_by_stock: moving,
+                is_first_start: true,
+            };
             match &found.edits(&with(&[1, 2], 2))[..] {
                 [Edit::PutVolume(volume)] => volume.quota.limits.len(),
                 other => panic!("{other:?}"),
@@ -253,6 +280,7 @@ mod tests {
                 files: &with(in_file),
                 written_names: &[(id, names_digest(&peer(written)))].into(),
                 fsids: &BTreeMap::new(),
+                served_by_stock: &BTreeSet::new(),
                 moving: &BTreeSet::new(),
                 is_first_start: false,
             };

@@ -31,6 +31,8 @@ pub type ListKept = Arc<dyn Fn() -> Vec<(String, String)> + Send + Sync>;
 pub struct ReportSource {
     #[debug(skip)]
     pub kept: ListKept,
+    /// As [`NodeReport::is_encrypted`].
+    pub is_encrypted: bool,
     pub store: Arc<Store>,
     pub own_store: Option<Arc<dyn OwnStore>>,
     pub supervisor: Arc<Supervisor>,
@@ -49,6 +51,7 @@ impl ReportSource {
         let held = self.store.readiness().borrow().why_held();
         report(OwnState {
             view: &view,
+            is_encrypted: self.is_encrypted,
             clock_ahead_s: self.health.clock_ahead_s(),
             dead: &self.supervisor.dead(),
             sessions: &self.supervisor.troubled_sessions(&view),

@@ -29,6 +29,8 @@ pub struct NodeReport {
     /// Of the GlusterFS programs, `10.3`.
     pub release: String,
     pub op_version_max: u32,
+    /// Whether its daemon's port is encrypted. `None`: a former build does not say.
+    pub is_encrypted: Option<bool>,
     /// Its clock against that of the elected node; negative if it is behind.
     pub clock_ahead_s: i64,
     pub symptoms: Vec<Symptom>,
@@ -186,6 +188,7 @@ pub enum Symptom {
 #[derive(Clone, Copy, Debug)]
 pub struct OwnState<'a> {
     pub view: &'a View,
+    pub is_encrypted: bool,
     pub clock_ahead_s: i64,
     pub dead: &'a [DeadProcess],
     pub sessions: &'a [TroubledSession],
@@ -268,6 +271,7 @@ pub fn report(own: OwnState<'_>) -> NodeReport {
     NodeReport {
         release: own.view.release.to_string(),
         op_version_max: own.view.release.op_version_max(),
+        is_encrypted: Some(own.is_encrypted),
         clock_ahead_s: own.clock_ahead_s,
         symptoms,
         more,
@@ -382,6 +386,7 @@ mod tests {
         let range = ClientRange { least: 1, most: 2 };
         let clients = [(key("/b"), range)].into_iter().collect();
         let report = report(OwnState {
+            is_encrypted: false,
             held: None,
             view: &view,
             clock_ahead_s: 0,

@@ -77,6 +77,7 @@ pub fn findings(facts: PoolFacts<'_>) -> Vec<Finding> {
     found.extend(facts.in_memory.then(kept_in_memory));
     found.extend(facts.servers.filling());
     found.extend(releases_differ(facts));
+    found.extend(encryption_differs(facts));
     found.extend(op_version_behind(facts));
     found.extend(facts.late.iter().map(schedule_late));
     found.extend(facts.view.unowned.values().flat_map(|left| unused_bricks(facts.view, left)));
@@ -291,6 +292,23 @@ fn releases_differ(facts: PoolFacts<'_>) -> Option<Finding> {
     let remedy =
         "Install the same release of GlusterFS on all nodes, one after the other".to_owned();
     Some(finding("releases-differ", Severity::Warning, "", reason, remedy))
+}
+
+/// With etcd or ZooKeeper such nodes are members all the same.
+fn encryption_differs(facts: PoolFacts<'_>) -> Option<Finding> {
+    let names = |is_encrypted| {
+        let nodes = facts.reports.iter().filter(|(_, it)| it.is_encrypted == Some(is_encrypted));
+        Vec::from_iter(nodes.map(|(node, _)| name_of(facts.view, *node))).join(", ")
+    };
+    let (with, without) = (names(true), names(false));
+    let reason = format!(
+        "Management is encrypted on {with}, and not on {without}. Mounts and self-heal daemons of one side find no brick of the \
+         other, and the nodes without encryption ask for no certificate"
+    );
+    let remedy = "Create /var/lib/glusterd/secure-access on all nodes or on none, and restart glusterd and its bricks where that has \
+                  changed".to_owned();
+    let differs = !with.is_empty() && !without.is_empty();
+    differs.then(|| finding("encryption-differs", Severity::Error, "", reason, remedy))
 }
 
 fn op_version_behind(facts: PoolFacts<'_>) -> Option<Finding> {

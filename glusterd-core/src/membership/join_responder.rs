@@ -282,7 +282,7 @@ impl JoinResponder {
         let carried = carried_while_alone(&self.store, place, &versioned.view.global).await;
         let carried = carried.map_err(|error| cause(&error))?;
         if !self.is_ready()
-            && let Err(why) = self.refuse_contradicted(&**own, &asked.invitation).await
+            && let Err(why) = self.refuse_contradicted(&**own, asked).await
         {
             tracing::warn!(?from, "an invitation is refused: {why}");
             self.tell_of_stranger(from);

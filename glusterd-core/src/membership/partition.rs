@@ -75,6 +75,9 @@ impl PartitionWatch {
                 Some(_) => self.look(&view, &mut missed, round).await,
                 None => missed = MissedMembers::default(),
             }
+            // Members without a session may not have been looked for here.
+            let reached = &cut_off - &self.store.cut_off();
+            missed.since.retain(|node, _| !reached.contains(node));
             let lasting = missed.since.iter().filter(|(_, since)| since.elapsed() >= SILENCE);
             let mut found =
                 without_vote(&view, lasting.map(|(node, _)| *node).collect(), &missed.answering);

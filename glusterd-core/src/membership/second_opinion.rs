@@ -2,10 +2,11 @@
 //! away. So it follows no invitation from another store than the one in which a running peer has it as a member.
 
 use super::join_responder::JoinResponder;
+use super::missing::Presence;
 use super::own_store::OwnStore;
 use super::visit::visits;
 use crate::model::NodeId;
-use crate::rpc::join::LookReq;
+use crate::rpc::join::{JoinReq, LookReq};
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
 
@@ -19,16 +20,25 @@ impl JoinResponder {
     }
 
     /// # Errors
-    /// A peer of this node's files has it as a member of another store, or stops answering; or it is no invitation.
+    /// The peer that seems to invite runs stock's daemon; a peer of this node's files has it as a member of another store, or stops
+    /// answering; or it is no invitation.
     pub(super) async fn refuse_contradicted(
         &self,
         own: &dyn OwnStore,
-        invitation: &str,
+        asked: &JoinReq,
     ) -> Result<(), String> {
-        let invited: BTreeSet<String> =
-            own.authorities_in(invitation).map_err(|error| error.to_string())?;
         // A peer without a quorum, which is the usual state now, takes seconds to answer.
         let found = visits(&self.host, &self.calling_end, &self.files).await;
+        // A container or a guest on that peer has its address too, and may call from a port of root's.
+        let inviter = found.iter().find(|it| Some(it.peer.node) == NodeId::parse(&asked.node));
+        if let Some(it) = inviter.filter(|it| it.peer.presence == Presence::Stock) {
+            return Err(format!(
+                "its peer {} runs stock's glusterd, which invites nobody",
+                it.peer.name
+            ));
+        }
+        let invited: BTreeSet<String> =
+            own.authorities_in(&asked.invitation).map_err(|error| error.to_string())?;
         let opinions = found.iter().map(async |found| {
             let known = found.remote.as_ref()?.authorities(self.files.me).await;
             Some((found.peer.name.as_str(), known))

@@ -40,6 +40,8 @@ pub struct Loaded {
     pub unreadable: Vec<(VolumeName, String)>,
     /// The peers that stock's daemon has as `Peer Rejected`. Their volumes and this node's have gone separate ways.
     pub rejected: Vec<NodeId>,
+    /// Volumes that stock's daemon has served since this one wrote them, and that come out of no backup.
+    pub served_by_stock: BTreeSet<VolumeName>,
     /// Volumes of which a former build has not noted what it wrote.
     pub without_note: BTreeSet<VolumeName>,
     /// A power cut has emptied the note of what this daemon wrote last.
@@ -148,6 +150,7 @@ impl Mirror {
         let backups = self.out_of_backup(&changes, &view, &beside, &note.names);
         let lost = note.lost(&found, changes.is_detached || backups.may_lack_volumes);
         let without_note = note.without_state();
+        let served_by_stock = self.served_by_stock(&view, &backups);
         let (damage, states) = (report.damage, found.volumes);
         let foreign = found.damaged.difference(&note.own);
         let unreadable = foreign.filter_map(|name| self.why_unreadable(name, &damage)).collect();
@@ -164,10 +167,16 @@ impl Mirror {
             lost,
             unreadable,
             rejected,
+            served_by_stock,
             without_note,
             is_note_lost,
             has_note,
         }
+    }
+
+    fn served_by_stock(&self, view: &View, backups: &OutOfBackup) -> BTreeSet<VolumeName> {
+        let served = view.volumes.values().filter(|it| self.was_served_by_stock(it));
+        served.map(|it| it.name.clone()).filter(|it| !backups.volumes.contains(it)).collect()
     }
 
     /// Of the snapshots that are there. One whose files cannot be read has not been deleted.
@@ -323,6 +332,7 @@ mod tests {
             (name.clone(), volume_state(volume, files.op_version()))
         };
         let loaded = Loaded {
+            served_by_stock: BTreeSet::new(),
             backups: OutOfBackup::default(),
             states: files.volumes.iter().map(state).collect(),
             beside: BTreeMap::new(),

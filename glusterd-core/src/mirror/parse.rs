@@ -157,9 +157,10 @@ pub fn volume(
         task: node_state.map(task).transpose()?.flatten(),
         ..Volume::new(name.clone(), id, layout, Vec::new())
     };
-    // Those of snapshots follow from the bricks.
-    let ignored = ["stripe_count", "tier-enabled", "caps", "parent_volname"];
-    for key in ignored.into_iter().chain(SNAPSHOT_KEYS) {
+    // But for the name, the lines about snapshots follow from the bricks.
+    let [from_id, _plugin, from_name] = SNAPSHOT_KEYS.map(|key| lines.take(key));
+    volume.restored_from_name = from_name.filter(|name| Some(*name) != from_id).map(str::to_owned);
+    for key in ["stripe_count", "tier-enabled", "caps", "parent_volname"] {
         lines.take(key);
     }
     let file = |file: &str| bricks.get(file).ok_or_else(|| ParseError::NoBrick(file.to_owned()));
@@ -467,9 +468,7 @@ mod tests {
         assert!(read.options.iter().eq([("user.mark", "1")]), "{:?}", read.options);
 
         let release = Release { major: 11, minor: 1, has_nfs_server: false };
-        // The snapshot has gone with the restore: stock names it in its log alone.
-        let want = INFO.replace("restored_from_snapname=s", "restored_from_snapname=ab12");
-        assert_eq!(text::info_of(&read, 110_000, release), want);
+        assert_eq!(text::info_of(&read, 110_000, release), INFO);
         assert_eq!(text::brick(&read.bricks[0], 0, release), BRICK);
         assert_eq!(state_of_volume(read.id.0, 3, INFO), volume_state(&read, 110_000));
         // Of an ordinary brick that there is a snapshot of.

@@ -29,7 +29,8 @@ fn snapshot_values(volume: &Volume) -> [Option<String>; 3] {
     // A clone's folder is called after the volume, and stock knows it by that.
     let is_own = |id: &String| *id == volume.id.0.simple().to_string();
     let from = id.filter(|id| volume.snapshot.is_none() && !is_own(id));
-    [from.clone(), plugin, from]
+    let name = from.as_ref().map(|id| volume.restored_from_name.as_ref().unwrap_or(id).clone());
+    [from, plugin, name]
 }
 
 /// `vols/V/info`, but for lines that only some releases have; `op_version` is the pool's.

@@ -171,8 +171,10 @@ impl Mirror {
         let changed: Vec<_> =
             new.volumes.iter().filter(|(name, volume)| !same(name, volume)).collect();
         self.expect(note, written, new, changed.iter().map(|(_, volume)| &***volume), &mut report);
-        if changed.iter().any(|(name, _)| ours(name)) {
-            // The flush of a volume's `info` would make the note's name last, and not its text.
+        if changed.iter().any(|(name, _)| ours(name))
+            || written.is_some_and(|old| old.global != new.global)
+        {
+            // The flush of a volume's `info` or of the pool's options would make the note's name last, and not its text.
             report.note(&self.work.join(NOTE), disk::sync(&self.work.join(NOTE)));
         }
         self.pool_files(written, new, &mut report);

@@ -2,9 +2,9 @@
 
 use super::disk::{self, Names};
 use super::tree::{Mirror, Report};
-use crate::model::Volume;
+use crate::model::{Release, Volume};
 use crate::store::View;
-use crate::volgen::{self, ServiceVolfile};
+use crate::volgen::{self, ServiceVolfile, Spec};
 use std::io;
 use std::path::Path;
 
@@ -19,9 +19,15 @@ fn is_cut_short(path: &Path) -> bool {
     std::fs::read(path).is_ok_and(|text| text.is_empty() || text.contains(&0))
 }
 
+/// A brick of 11 that starts with the volfile of 10 takes no later one, since those have a further translator.
+fn is_of_former_release(path: &Path, release: Release) -> bool {
+    release.major > Release::default().major
+        && std::fs::read(path).is_ok_and(|text| !volgen::is_brick_of_release(&text, release))
+}
+
 impl Mirror {
-    /// Writes those volfiles anew that a power cut has spoilt, and no others. `view`: of these files, for the time without the
-    /// coordination service.
+    /// Writes those volfiles anew that a power cut has spoilt, and those of this node's bricks that are of a former release. `view`: of
+    /// these files, for the time without the coordination service.
     pub fn restore_volfiles(&self, view: &View) -> Report {
         let (mut report, facts) = (Report::default(), self.facts(view));
         let mut restore = |path: &Path, text: Result<String, _>| {
@@ -31,7 +37,8 @@ impl Mirror {
         for volume in view.volumes.values().chain(view.snapshot_volumes()) {
             for spec in volgen::specs(volume) {
                 let path = self.files_of(volume).join(volgen::file_name(volume, spec));
-                if is_cut_short(&path) {
+                let is_own = matches!(spec, Spec::Brick(at) if volume.bricks[at].node == view.me);
+                if is_cut_short(&path) || is_own && is_of_former_release(&path, view.release) {
                     restore(&path, volgen::graph(volume, spec, &facts).map(|it| it.text()));
                 }
             }
@@ -65,7 +72,7 @@ impl Mirror {
         };
         let mut changed = false;
         // As stock: written for a snapd that is to run, and left alone while the volume is stopped.
-        let snapd = volgen::file_name(volume, volgen::Spec::Snapd);
+        let snapd = volgen::file_name(volume, Spec::Snapd);
         for (name, text) in &files {
             if *name == snapd && !volume.is_started() {
                 continue;

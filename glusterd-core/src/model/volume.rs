@@ -161,6 +161,9 @@ pub struct Volume {
     pub snap_max_hard_limit: u64,
     #[serde(default)]
     pub restored_from_snap: Uuid,
+    /// That snapshot's name, if stock's daemon of release 11 has noted it. Its peers reject a node whose `info` has another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_from_name: Option<String>,
     /// It is a snapshot's.
     #[serde(default, rename = "snapshot_of", skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<SnapshotOf>,
@@ -198,6 +201,7 @@ impl Volume {
             quota: QuotaList::default(),
             snap_max_hard_limit: 256,
             restored_from_snap: Uuid::nil(),
+            restored_from_name: None,
             snapshot: None,
             start_epoch: 0,
             forced_at: Vec::new(),

@@ -23,6 +23,7 @@ use crate::supervise::Turns;
 use coord_api::{Health, Retry, Revision};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
@@ -50,6 +51,7 @@ pub struct Engine {
     queues: Turns<String>,
     trouble: Option<Trouble>,
     before_changes: Option<BeforeChanges>,
+    pub(super) is_closed: AtomicBool,
 }
 
 /// What has to be done on this node before anything is changed.
@@ -57,8 +59,8 @@ pub type BeforeChanges = Box<dyn Fn() -> BoxFuture<'static, Result<(), String>> 
 
 impl Engine {
     pub fn new(store: Arc<Store>, nodes: Arc<PoolNodes>, node: NodeInfo) -> Engine {
-        let queues = Default::default();
-        Engine { store, nodes, node, queues, trouble: None, before_changes: None }
+        let (queues, is_closed) = Default::default();
+        Engine { store, nodes, node, queues, is_closed, trouble: None, before_changes: None }
     }
 
     /// Changes nothing before `act` is done.
@@ -159,7 +161,8 @@ impl Engine {
                 newest = Some(self.after_outage(cut_off_plans, until).await?);
                 continue;
             }
-            let is_valid = self.confirm(op, &commit, [begun, planned, until], &mut pre_hooks).await;
+            let plan = (&*versioned.view, &commit);
+            let is_valid = self.confirm(op, plan, [begun, planned, until], &mut pre_hooks).await;
             if !matches!(is_valid, Ok(true)) {
                 self.nodes.undo(&undo, until).await;
                 is_valid?;

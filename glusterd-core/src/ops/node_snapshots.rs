@@ -13,6 +13,7 @@ use crate::store::View;
 use crate::supervise::{BarrierError, Supervisor};
 use futures_util::future::join_all;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -46,19 +47,28 @@ impl LocalNode {
         planned.into_iter().collect()
     }
 
+    fn held_bricks(&self, snapshot: Uuid, volume: Arc<Volume>) -> HeldBricks {
+        let paths = volume.local_bricks(self.me()).map(|(_, brick)| brick.path.clone()).collect();
+        let (work, supervisor) = (self.snapshot_work.clone(), self.supervisor.clone());
+        HeldBricks { work, supervisor, snapshot, volume, paths }
+    }
+
+    /// For a daemon that is about to end: bricks would hold writes back for two minutes. The snapshots that are under way fail.
+    pub async fn let_all_writers_go(&self) {
+        self.snapshot_work.is_closed.store(true, Ordering::SeqCst);
+        let view = self.store.view();
+        let let_go = async |(snapshot, id)| {
+            let volume = view.volumes.values().find(|it| it.id == id)?;
+            Some(self.held_bricks(snapshot, volume.clone()).let_go().await)
+        };
+        join_all(self.snapshot_work.all_held().into_iter().map(let_go)).await;
+    }
+
     /// Has the volume's writers wait, or go on. That they went on too early is found out at the end.
     pub(super) async fn hold_writes(&self, asked: &HoldWrites) -> Result<(), Refusal> {
         let view = self.store.view();
         let volume = view.volume(&asked.volume).cloned().ok_or_else(no_such_volume)?;
-        let paths: Vec<String> =
-            volume.local_bricks(view.me).map(|(_, brick)| brick.path.clone()).collect();
-        let held = HeldBricks {
-            work: self.snapshot_work.clone(),
-            supervisor: self.supervisor.clone(),
-            snapshot: asked.snapshot,
-            volume,
-            paths,
-        };
+        let held = self.held_bricks(asked.snapshot, volume);
         match asked.on {
             true => held.hold().await.map_err(Refusal::staged),
             false => {
@@ -197,6 +207,10 @@ impl HeldBricks {
         // First of all, and in a task of its own: whoever asked may be gone at any moment.
         tokio::spawn(self.clone().let_go_in_the_end());
         match since {
+            // After the note above, so that a daemon that ends either finds the note or is seen here.
+            _ if self.work.is_closed.load(Ordering::SeqCst) => {
+                Err("glusterd is stopping".to_owned())
+            }
             None => {
                 let tell = async |path: &String| {
                     self.supervisor.set_barrier(&self.volume, path, true).await

@@ -4,6 +4,7 @@ use crate::model::VolumeId;
 use crate::supervise::Turns;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -22,6 +23,8 @@ pub struct SnapshotWork {
     held: Mutex<BTreeMap<Uuid, HeldVolume>>,
     /// Brick snapshots that commands are making, and when these are over at the latest.
     making: Mutex<BTreeMap<Uuid, Instant>>,
+    /// The daemon is about to end, and could not let writers go on.
+    pub(super) is_closed: AtomicBool,
     /// The same brick snapshots are taken and removed by one task at a time.
     pub(super) turns: Turns<Uuid>,
 }
@@ -50,6 +53,11 @@ impl SnapshotWork {
         if let Some(held) = self.held.lock().get_mut(&snapshot) {
             held.since = Some(Instant::now());
         }
+    }
+
+    /// The snapshots that writers wait for, each with its volume.
+    pub(super) fn all_held(&self) -> Vec<(Uuid, VolumeId)> {
+        self.held.lock().iter().map(|(snapshot, held)| (*snapshot, held.volume)).collect()
     }
 
     pub(super) fn is_held(&self, snapshot: Uuid) -> bool {

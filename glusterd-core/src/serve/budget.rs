@@ -32,6 +32,8 @@ pub struct Budget {
     /// Bytes that are not charged.
     free: usize,
     reserve: Option<Reserve>,
+    /// Everybody in [`Budget::wait`] holds a clone of the inner one.
+    waiters: Arc<Arc<()>>,
 }
 
 #[derive(Debug, Clone)]
@@ -58,14 +60,15 @@ impl Budget {
             total,
             free,
             reserve: None,
+            waiters: Arc::default(),
         }
     }
 
     /// A part of this purse: what is taken from it is taken from the whole as well.
     pub fn part(&self, bytes: usize) -> Budget {
         let own = Budget::new(bytes, self.free);
-        let levels = own.levels.into_iter().chain(self.levels.iter().cloned()).collect();
-        Budget { levels, total: own.total.min(self.total), free: self.free, reserve: None }
+        let levels = own.levels.iter().chain(&self.levels).cloned().collect();
+        Budget { levels, total: own.total.min(self.total), ..own }
     }
 
     /// The same, and [`Budget::wait`] takes one small charge at a time out of `purse` rather than wait.
@@ -101,6 +104,7 @@ impl Budget {
 
     /// Waits for `bytes`; more than there is in all counts as all there is.
     pub async fn wait(&self, bytes: usize) -> Charge {
+        let _waiter = Arc::clone(&*self.waiters);
         let reserved = async {
             let reserve = self.reserve.as_ref().filter(|_| bytes <= RESERVED_BYTES_MAX)?;
             let turn = reserve.turn.clone().acquire_owned().await.ok();
@@ -111,6 +115,11 @@ impl Budget {
             charge = self.take(bytes) => charge,
             Some(charge) = reserved => charge,
         }
+    }
+
+    /// Whether somebody waits for bytes of this part.
+    pub fn has_waiters(&self) -> bool {
+        Arc::strong_count(&*self.waiters) > 1
     }
 
     async fn take(&self, bytes: usize) -> Charge {

@@ -9,7 +9,7 @@
 
 use super::ListenerLimits;
 use super::admission::{ConnectionSlot, Shares};
-use super::budget::{Charge, Exhausted};
+use super::budget::{Budget, Charge, Exhausted};
 use super::dispatch::{CallTarget, Reject, Table};
 use super::dump;
 use super::origin::Origin;
@@ -36,6 +36,9 @@ const READ_BYTES: usize = 2 << 10;
 
 /// Answers handed to the writer; more wait in their tasks.
 const ANSWERS_MAX: usize = 16;
+
+/// How long an answer that is not read may keep others for the same address waiting: users of a machine share it with its mounts.
+const DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// Whoever has something to ask has done so by then.
 const FIRST_WORD: Duration = Duration::from_secs(1);
@@ -81,6 +84,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite>(
     let _leave = Leave { connection: &connection, connections: &connections, table: &table };
     let (input, output) = tokio::io::split(stream);
     let (answers, to_write) = mpsc::channel(ANSWERS_MAX);
+    let budget = place.shares.answers.clone();
     let desk = RecordReceiver {
         connection: connection.clone(),
         shares: place.shares.clone(),
@@ -90,7 +94,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite>(
     };
     let ended = tokio::select! {
         ended = read(input, desk, place, &limits) => ended,
-        ended = write(output, to_write, &connection, limits.write_time) => ended,
+        ended = write(output, to_write, (&connection, &budget), limits.write_time) => ended,
         () = catch_up(&connection) => Ok(()),
         () = connection.closed() => Ok(()),
     };
@@ -193,7 +197,7 @@ async fn read(
 async fn write(
     mut output: impl AsyncWrite + Unpin,
     mut answers: mpsc::Receiver<Answer>,
-    connection: &Connection,
+    (connection, budget): (&Connection, &Budget),
     allowed: Duration,
 ) -> Result<(), ConnectionEnd> {
     let mut xid = 0u32;
@@ -216,9 +220,23 @@ async fn write(
             output.write_all_buf(&mut bytes).await?;
             output.flush().await
         };
-        let written = timeout_at(answer.since + allowed, writing).await;
+        let written = tokio::select! {
+            biased;
+            written = timeout_at(answer.since + allowed, writing) => written,
+            () = delays_others(budget) => return Err(ConnectionEnd::SlowWriting(DELAY_MAX)),
+        };
         let written = written.map_err(|_| ConnectionEnd::SlowWriting(allowed))?;
         written.map_err(FramingError::Io)?;
+    }
+}
+
+/// Completes when an answer has not been read for a while, and others for the same address wait for room.
+async fn delays_others(budget: &Budget) {
+    loop {
+        sleep(DELAY_MAX).await;
+        if budget.has_waiters() {
+            return;
+        }
     }
 }
 

@@ -203,7 +203,8 @@ impl MirrorSpecs {
             return None;
         };
         let view = (self.view)();
-        if op_version_max > OP_VERSION_10 || view.release.major <= Release::default().major {
+        // The bricks of 11.0 cannot be told from those of 10.
+        if op_version_max > OP_VERSION_10 || view.release.op_version_max() <= OP_VERSION_10 {
             return None;
         }
         let facts = volgen::Facts { release: Release::default(), ..self.mirror.facts(&view) };
@@ -212,8 +213,8 @@ impl MirrorSpecs {
 
     /// A node that has gone back from release 11 has its files until it follows the pool again. A brick of 10 does not start with them.
     fn is_of_later_release(&self, text: &[u8]) -> bool {
-        let is_of_11 = |line: &[u8]| line.trim_ascii() == b"type features/simple-quota";
-        (self.view)().release.major < 11 && text.split(|byte| *byte == b'\n').any(is_of_11)
+        let release = (self.view)().release;
+        release.major < 11 && !volgen::is_brick_of_release(text, release)
     }
 
     /// `path`: of its file in the mirror.
@@ -420,6 +421,7 @@ mod tests {
             quota: Default::default(),
             snap_max_hard_limit: 256,
             restored_from_snap: Uuid::nil(),
+            restored_from_name: None,
             snapshot: None,
             start_epoch: 1,
             forced_at: Vec::new(),

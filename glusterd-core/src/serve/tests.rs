@@ -292,6 +292,23 @@ async fn pipelined_calls_are_answered_as_they_get_ready() {
     assert_eq!(next().await, 10);
 }
 
+/// Mounts have the address of their machine's users.
+#[tokio::test]
+async fn who_does_not_read_is_dropped_early_if_others_at_that_address_wait() {
+    let server = TestServer::plain().await;
+    let limits = ListenerLimits { bytes: 64 << 20, ..ListenerLimits::default() };
+    let address = server.listen(Origin::Foreign, server.programs(), limits).await;
+    let mut deaf = TcpStream::connect(address).await.unwrap();
+    for xid in 0..16 {
+        deaf.write_all(&call(xid, ID, BIG, &(2u32 << 20).to_bytes())).await.unwrap();
+    }
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    let mut mount = TcpStream::connect(address).await.unwrap();
+    mount.write_all(&call(1, ID, BIG, &(1u32 << 20).to_bytes())).await.unwrap();
+    let answered = tokio::time::timeout(limits.write_time / 2, mount.read_u32()).await;
+    assert!(matches!(answered, Ok(Ok(_))), "{answered:?}");
+}
+
 #[tokio::test]
 async fn more_calls_than_allowed_wait_unread() {
     let limits = ListenerLimits { calls: 2, ..ListenerLimits::default() };

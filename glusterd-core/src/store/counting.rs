@@ -69,9 +69,14 @@ impl Store {
         });
     }
 
+    /// Those of them that no count has reached since.
+    pub fn cut_off(&self) -> BTreeSet<NodeId> {
+        self.reachable.borrow().cut_off.clone()
+    }
+
     fn set_reachable_peers(&self, mut reachable: ReachablePeers) {
         self.reachable.send_if_modified(|now| {
-            reachable.cut_off.clone_from(&now.cut_off);
+            reachable.cut_off = &now.cut_off - &reachable.up;
             let changed = *now != reachable;
             *now = reachable;
             changed

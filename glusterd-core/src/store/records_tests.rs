@@ -42,6 +42,7 @@ fn volume() -> Volume {
         credentials: Credentials { username: "u".into(), password: "p".into() },
         quota: QuotaList { version: 3, limits: limits.to_vec() },
         restored_from_snap: id,
+        restored_from_name: None,
         snapshot: Some(SnapshotOf {
             snapshot: SnapshotName::parse("s.1").unwrap(),
             parent: sample::name("p"),

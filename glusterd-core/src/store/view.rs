@@ -198,7 +198,8 @@ impl View {
 
     /// Server quorum does not wait for a member that stock's daemon did not count, while it is away and has no bricks.
     fn has_vote(&self, node: NodeId) -> bool {
-        node == self.me || self.alive.contains(&node) || self.is_awaited(node)
+        let is_up = self.alive.contains(&node) || self.reached.contains(&node);
+        node == self.me || is_up || self.is_awaited(node)
     }
 
     /// Whether server quorum waits for the member also while it is away.

@@ -21,6 +21,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// The process loads a graph before it answers.
 const ATTACH_BOUND: Duration = Duration::from_secs(30);
+/// A process that does not stall answers at once.
+const FORMER_ATTACH_BOUND: Duration = Duration::from_secs(5);
+/// No path: those of bricks begin with a slash.
+const NO_BRICK: &str = "no-brick";
 /// Stands for no bound. The wait ends with the process.
 const LATE_BOUND: Duration = Duration::from_secs(365 * 24 * 3600);
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
@@ -52,32 +56,95 @@ impl Supervisor {
         self.forget_reloads(volume, brick).await;
         let volfile = self.host.dirs().brick_volfile(volume, brick);
         let call = ProcessCall::new(BrickProc::ATTACH, &volfile, Dict::new(), LATE_BOUND);
+        // First: the next daemon has to know whom this one has asked.
+        self.note_process(volume, brick, &running).await;
         let (supervisor, process) = (self.clone(), running.clone());
         let mut answer =
             tokio::spawn(async move { supervisor.call_until_up(&process, call).await });
         let in_time = timeout(ATTACH_BOUND, &mut answer).await;
         if let Ok(Ok(Err(why))) = &in_time {
             tracing::warn!(path = brick.path, why, "attach failed, starting a process");
+            process_memory::forget_brick(&*self.host, &brick.path).await;
             return Ok(None);
         }
-        // What makes the brick look alive to tools that read pid files. After a late answer the brick is adopted by it.
-        let text = format!("{}\n", running.pid);
-        if let Err(err) = self.host.write(pid_file, text.as_bytes()).await {
-            tracing::warn!(pid_file, %err, "an attached brick has no pid file");
-        }
+        self.name_in_pid_file(pid_file, &running).await;
         if let Ok(answered) = in_time {
             return answered.map(|_| Some(running)).map_err(|error| error.to_string());
         }
-        self.note_process(volume, brick, &running).await;
         if volume.snapshot.is_none() {
             self.note_start(volume, brick, running.pid).await;
         }
+        Err(self.await_late_answer((volume, brick), running, pid_file, answer))
+    }
+
+    /// Waits for a process that a former daemon has asked to serve the brick, and that does not have it open.
+    ///
+    /// # Errors
+    /// It does not answer, and may still carry that out.
+    pub(super) async fn await_former_attach(
+        self: &Arc<Supervisor>,
+        volume: &Volume,
+        brick: &Brick,
+    ) -> Result<(), String> {
+        if self.bricks.lock().contains_key(&BrickKey::new(&volume.name, &brick.path)) {
+            return Ok(());
+        }
+        let noted = process_memory::noted_process(&*self.host, volume, &brick.path).await;
+        let Some((process, running)) =
+            noted.and_then(|it| Some((it.clone(), brick::adopted(&it)?)))
+        else {
+            return Ok(());
+        };
+        let pid_file = self.host.dirs().brick_pid_file(volume, brick);
+        // Another daemon may have given the brick another process since.
+        let is_elsewhere =
+            self.host.process_of(&pid_file).await.is_some_and(|it| it.pid != running.pid);
+        if !running.is_multiplexing || is_elsewhere || self.has_open(&process, brick).await {
+            return Ok(());
+        }
+        let (supervisor, socket, own) = (self.clone(), running.socket.clone(), brick.clone());
+        let mut answer = tokio::spawn(async move {
+            // This call ends no brick, and waits for the lock that the process holds while it attaches one.
+            let call = ProcessCall::new(BrickProc::TERMINATE, NO_BRICK, Dict::new(), LATE_BOUND);
+            supervisor
+                .process_client
+                .call(&socket, call)
+                .await
+                .map_err(|error| error.to_string())?;
+            // The process may have read the two calls in another order.
+            sleep(LOOK_PAUSE).await;
+            let is_attached = supervisor.has_open(&process, &own).await;
+            is_attached.then_some(()).ok_or_else(|| "the brick was not attached".to_owned())
+        });
+        if timeout(FORMER_ATTACH_BOUND, &mut answer).await.is_ok() {
+            return Ok(());
+        }
+        self.name_in_pid_file(&pid_file, &running).await;
+        Err(self.await_late_answer((volume, brick), running, &pid_file, answer))
+    }
+
+    /// What makes the brick look alive to tools that read pid files. After a late answer the brick is adopted by it.
+    async fn name_in_pid_file(&self, pid_file: &str, process: &Running) {
+        let text = format!("{}\n", process.pid);
+        if let Err(err) = self.host.write(pid_file, text.as_bytes()).await {
+            tracing::warn!(pid_file, %err, "an attached brick has no pid file");
+        }
+    }
+
+    /// In the background. Returns why the brick does not start meanwhile.
+    fn await_late_answer(
+        self: &Arc<Supervisor>,
+        (volume, brick): (&Volume, &Brick),
+        running: Running,
+        pid_file: &str,
+        answer: JoinHandle<Result<(), String>>,
+    ) -> String {
         let (key, pid) = (BrickKey::new(&volume.name, &brick.path), running.pid);
         self.unanswered_attaches
             .lock()
             .insert(key.path.clone(), UnansweredAttach { pid, is_unwanted: false });
         tokio::spawn(self.clone().take_late_answer(key, running, pid_file.to_owned(), answer));
-        Err(unanswered(pid))
+        unanswered(pid)
     }
 
     /// A process writes to the disk of a further brick while it holds a lock that the clients of all its bricks need to connect.

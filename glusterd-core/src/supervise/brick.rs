@@ -81,11 +81,17 @@ pub fn plan(
 }
 
 /// Where a new process for this brick listens: at stock's place, unless a process that was started for
-/// the brick is still there for others.
-pub fn free_socket(dirs: &Dirs, volume: &Volume, brick: &Brick, records: &BrickRecords) -> String {
+/// the brick is still there for others. `shared`: the sockets of such processes that may have no record yet.
+pub fn free_socket(
+    dirs: &Dirs,
+    volume: &Volume,
+    brick: &Brick,
+    records: &BrickRecords,
+    shared: &[String],
+) -> String {
     let is_taken = |socket: &String| {
         let mut processes = records.values().filter_map(|record| record.state.running());
-        processes.any(|process| process.socket == *socket)
+        processes.any(|process| process.socket == *socket) || shared.contains(socket)
     };
     let usual = dirs.brick_socket(volume, brick);
     let mut spare = (1..).map(|number| dirs.spare_brick_socket(volume, brick, number));

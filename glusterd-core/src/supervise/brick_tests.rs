@@ -140,7 +140,7 @@ fn while_quorum_is_not_known_bricks_stay_as_they_are() {
 fn line(settings: LaunchSettings, view: View, volume: &Volume) -> String {
     let dirs = Dirs::default();
     let cx = LaunchContext { settings: &settings, dirs: &dirs, view: &view };
-    let socket = free_socket(&dirs, volume, &volume.bricks[0], &BrickRecords::new());
+    let socket = free_socket(&dirs, volume, &volume.bricks[0], &BrickRecords::new(), &[]);
     let command = command(cx, volume, &volume.bricks[0], (&socket, 49153));
     format!("{} {}", command.program, command.args.join(" "))
 }

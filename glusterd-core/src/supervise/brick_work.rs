@@ -109,6 +109,7 @@ impl Supervisor {
     ) -> Result<(), String> {
         self.want_attach(&brick.path, true);
         self.finish_stop(&brick.path).await?;
+        self.await_former_attach(volume, brick).await?;
         let unmarked = self.check_mark(view, volume, brick).await?;
         let pid_file = self.host.dirs().brick_pid_file(volume, brick);
         let running = match (self.running_brick(volume, brick).await, &unmarked) {
@@ -185,11 +186,10 @@ impl Supervisor {
     ) -> Result<Running, String> {
         let dirs = self.host.dirs();
         let cx = LaunchContext { settings: &self.settings, dirs, view };
-        let socket = brick::free_socket(dirs, volume, brick, &self.bricks.lock());
+        let shared = self.sockets_of_shared_processes().await;
+        let socket = brick::free_socket(dirs, volume, brick, &self.bricks.lock(), &shared);
         // A process that has ended keeps its socket for as long as one of its threads waits for a disk, and the new one would not start.
-        if !(brick::multiplexed(view) && self.is_socket_of_former_process(&socket).await) {
-            self.unlink(&socket).await;
-        }
+        self.unlink(&socket).await;
         let make = |port| brick::command(cx, volume, brick, (&socket, port));
         let (process, port) = self.launch_on_port(make, pid_file).await?;
         Ok(Running { pid: process.pid, port, socket, is_multiplexing: brick::multiplexed(view) })
@@ -287,9 +287,15 @@ impl Supervisor {
     }
 
     /// A brick that should not run and of which nothing is known: it may be from before this daemon.
-    async fn stop_stray(&self, view: &View, key: &BrickKey) -> Result<(), String> {
+    async fn stop_stray(self: &Arc<Supervisor>, view: &View, key: &BrickKey) -> Result<(), String> {
         let Some((volume, brick)) = key.find(view) else { return Ok(()) };
         self.ports.expect_no_more(&brick.path);
+        let waited = match self.refuse_unanswered_attach(&brick.path) {
+            Ok(()) => self.await_former_attach(volume, brick).await,
+            unanswered => unanswered,
+        };
+        self.want_attach(&brick.path, false);
+        waited?;
         self.end_unrecorded(view, key).await?;
         self.unlink(&self.host.dirs().brick_pid_file(volume, brick)).await;
         self.record_brick(volume, brick, key, State::Stopped);

@@ -7,7 +7,7 @@
 //! Facts: xlators/mgmt/glusterd/src/glusterd-pmap.c:32-680 (v10.3).
 
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,6 +50,8 @@ struct PortEntry {
     /// In sign-in order; a name may stand more than once (a brick signs in again when it
     /// reconnects to a restarted daemon).
     names: Vec<String>,
+    /// Those of them that the supervisor has at this port.
+    recorded: BTreeSet<String>,
 }
 
 impl PortEntry {
@@ -94,16 +96,22 @@ impl Ports {
         }
     }
 
-    /// The supervisor's own entry for an attached or a found brick, unless the port carries it already; nobody is told.
+    /// The supervisor's own entry for a process that it has started or found. It counts before sign-ins at other ports; nobody is told.
     ///
     /// # Errors
     /// [`Full`] as for [`Ports::sign_in`].
     pub fn enter(&self, name: &str, port: u16) -> Result<(), Full> {
         let mut entries = self.entries.lock();
-        if entries.iter().any(|entry| entry.port == port && entry.has(name)) {
-            return Ok(());
+        if !entries.iter().any(|entry| entry.port == port && entry.has(name)) {
+            add(&mut entries, name, port)?;
         }
-        add(&mut entries, name, port)
+        for entry in entries.iter_mut() {
+            match entry.port == port {
+                true => entry.recorded.insert(name.to_owned()),
+                false => entry.recorded.remove(name),
+            };
+        }
+        Ok(())
     }
 
     /// The supervisor's own removal; nobody is told. Returns the ports that the name stood at.
@@ -111,9 +119,11 @@ impl Ports {
         remove(&mut self.entries.lock(), name, port)
     }
 
-    /// The port of an exact name.
+    /// The port of an exact name. When it connects again, a shared process may also sign in bricks that have left it.
     pub fn port_of(&self, name: &str) -> Option<u16> {
-        self.entries.lock().iter().find(|entry| entry.has(name)).map(|entry| entry.port)
+        let entries = self.entries.lock();
+        let recorded = entries.iter().find(|entry| entry.recorded.contains(name));
+        recorded.or_else(|| entries.iter().find(|entry| entry.has(name))).map(|entry| entry.port)
     }
 
     /// These bricks are about to start, or to be found running: [`Ports::await_port`] waits for them.
@@ -184,7 +194,8 @@ fn add(entries: &mut Vec<PortEntry>, name: &str, port: u16) -> Result<(), Full> 
         }
         None if !room => Err(Full),
         None => {
-            entries.insert(0, PortEntry { port, names: vec![name.to_owned()] });
+            let (names, recorded) = (vec![name.to_owned()], BTreeSet::new());
+            entries.insert(0, PortEntry { port, names, recorded });
             Ok(())
         }
     }
@@ -197,6 +208,7 @@ fn remove(entries: &mut Vec<PortEntry>, name: &str, port: u16) -> Vec<u16> {
     for entry in entries.iter_mut().filter(|entry| port == 0 || entry.port == port) {
         let before = entry.names.len();
         entry.names.retain(|known| known != name);
+        entry.recorded.remove(name);
         if entry.names.len() != before {
             gone.push(entry.port);
         }
@@ -245,6 +257,19 @@ mod tests {
         assert_eq!(r.purge("/a", 50000), [0; 0]);
         assert_eq!(r.purge("/b", 0), [50000]);
         check(&r, &[(50001, "snapd-v")]);
+    }
+
+    #[test]
+    fn the_recorded_port_counts_before_a_later_sign_in() {
+        let r = Ports::default();
+        r.enter("/a", 50002).unwrap();
+        r.sign_in("/a", 50001).unwrap();
+        assert_eq!(r.port_of("/a"), Some(50002));
+        r.enter("/a", 50001).unwrap();
+        r.sign_in("/a", 50003).unwrap();
+        assert_eq!(r.port_of("/a"), Some(50001));
+        r.purge("/a", 50001);
+        assert_eq!(r.port_of("/a"), Some(50003));
     }
 
     #[test]

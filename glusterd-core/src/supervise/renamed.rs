@@ -126,7 +126,7 @@ impl Supervisor {
             self.link(name, &dirs.brick_volfile(volume, &former)).await;
         }
         let usual = dirs.brick_socket(volume, brick);
-        let is_free = free_socket(dirs, volume, brick, &self.bricks.lock()) == usual;
+        let is_free = free_socket(dirs, volume, brick, &self.bricks.lock(), &[]) == usual;
         // Of a shared process stock's daemon reads the socket in the command line.
         if let Some(socket) = process.option("-S").filter(|it| *it != usual && is_free)
             && !process.has("--brick-mux")

@@ -173,7 +173,14 @@ impl Supervisor {
         let record = ServiceRecord { state, stamp, topology, pid_file };
         self.services.lock().insert(key(service), record);
         self.processes_changed();
-        if outcome.is_ok() {
+        if let Ok(running) = &outcome {
+            let name = format!("{}-{}", service.kind.name, key(service).1);
+            // One that was found running signs in only when it has connected again.
+            if running.port != 0
+                && let Err(error) = self.ports.enter(&name, running.port)
+            {
+                tracing::warn!(name, %error, "clients will not find a service");
+            }
             self.notify_of_service(OperatorEvent::ServiceConnected, &key(service));
         }
         outcome.map(|running| self.watch(running))

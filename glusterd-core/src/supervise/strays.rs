@@ -10,6 +10,9 @@ use super::supervisor::Supervisor;
 use crate::host::{Dirs, Process, VOLUME_ID};
 use crate::model::{Brick, Volume, VolumeId};
 use crate::store::View;
+use futures_util::future::join_all;
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum StrayFate {
@@ -98,7 +101,25 @@ impl Supervisor {
         self.first_pid_files.get_or_init(|| self.pid_files()).await
     }
 
-    /// Whether a live process from before this daemon listens there. A shared one keeps the socket of the brick that it was started for.
+    /// Where the live shared processes from before this daemon listen. Each keeps the socket of the brick that it was started for,
+    /// also after that brick has left and multiplexing was switched off.
+    pub(super) async fn sockets_of_shared_processes(&self) -> Vec<String> {
+        let find = async || {
+            let pid_files = self.first_pid_files().await.iter();
+            let found = join_all(pid_files.map(|(_, file)| self.host.process_of(file))).await;
+            let found = found.iter().flatten().filter_map(adopted).filter(|it| it.is_multiplexing);
+            BTreeMap::from_iter(found.map(|it| (it.pid, it))).into_values().collect()
+        };
+        let mut sockets = Vec::new();
+        for process in self.first_shared.get_or_init(find).await {
+            if !self.host.exited(&process.reference(), Some(Duration::ZERO)).await {
+                sockets.push(process.socket.clone());
+            }
+        }
+        sockets
+    }
+
+    /// Whether a live process from before this daemon listens there.
     pub(super) async fn is_socket_of_former_process(&self, socket: &str) -> bool {
         for (_, pid_file) in self.first_pid_files().await {
             if self.running_of(pid_file, socket.to_owned()).await.is_some() {

@@ -93,6 +93,8 @@ pub struct Supervisor {
     strays_ended: AtomicBool,
     /// The pid files that were there before this daemon started a brick, each with the name of its folder.
     pub(super) first_pid_files: tokio::sync::OnceCell<Vec<(String, String)>>,
+    /// The shared processes that they named.
+    pub(super) first_shared: tokio::sync::OnceCell<Vec<Running>>,
     /// The processes of bricks that no pid file named then.
     pub(super) first_unnamed: tokio::sync::OnceCell<Vec<Process>>,
     /// The paths of their bricks that have got a pid file since. One that lacks it again was stopped.
@@ -152,6 +154,7 @@ impl Supervisor {
             counters: tokio::sync::Mutex::default(),
             strays_ended: AtomicBool::new(false),
             first_pid_files: Default::default(),
+            first_shared: Default::default(),
             first_unnamed: Default::default(),
             named_again: Mutex::default(),
             first_quorum: FirstQuorum::default(),

@@ -142,6 +142,7 @@ mod tests {
             quota_version: 0,
             snap_max_hard_limit: 256,
             restored_from_snap: Uuid::nil(),
+            restored_from_name: None,
             snapshot: None,
             start_epoch: 1,
             forced_at: Vec::new(),

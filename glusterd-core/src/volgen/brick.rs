@@ -10,8 +10,18 @@ use super::VolgenError;
 use super::debug;
 use super::engine::{Build, plain, server_specials, set_login, set_ssl};
 use super::graph::Graph;
-use crate::model::{Brick, Kind};
+use crate::model::{Brick, Kind, Release};
 use crate::options::TranslatorNode;
+
+/// Whether a brick's volfile has those translators that not all releases have, as far as `release` has them.
+pub fn is_brick_of_release(text: &[u8], release: Release) -> bool {
+    let has = |layer: &Layer| {
+        let wanted = format!("type {}", layer.xlator);
+        text.split(|byte| *byte == b'\n').any(|line| line.trim_ascii() == wanted.as_bytes())
+    };
+    let mut newer = BRICK_LAYERS.iter().filter(|layer| layer.since > Release::default().major);
+    newer.all(|layer| has(layer) == (layer.since <= release.major))
+}
 
 /// One brick's graph under construction.
 struct Ctx<'a> {

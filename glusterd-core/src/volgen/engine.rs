@@ -10,6 +10,7 @@ use super::graph::Graph;
 use super::spec::Wire;
 use super::{Facts, VolgenError};
 use crate::model::{Credentials, OptionList, Volume, boolean};
+use crate::options::number::seconds;
 use crate::options::{Opt, OptionMap, TranslatorNode};
 
 /// One graph under construction: the volume as stored, and the options that hold in this graph.
@@ -84,7 +85,7 @@ const WINDOW_BYTES_MAX: u64 = 1 << 20;
 
 /// Writes one option onto all nodes of a type.
 ///
-/// Three options would keep a process from starting if they were written as they are
+/// Some options would keep a process from starting, or be misread, if they were written as they are
 /// (docs/differences.md).
 pub(super) fn write(graph: &mut Graph, build: &Build<'_>, kind: &str, option: &str, value: &str) {
     let strangers = match option {
@@ -99,6 +100,11 @@ pub(super) fn write(graph: &mut Graph, build: &Build<'_>, kind: &str, option: &s
             "tcp-window-size" => {
                 let fits = |bytes: &u64| *bytes <= WINDOW_BYTES_MAX;
                 let plain = bytes(value).filter(fits).map(|bytes| bytes.to_string());
+                node.set(option, plain.as_deref().unwrap_or(value));
+            }
+            // A new connection reads `1min` as one second.
+            "ping-timeout" | "frame-timeout" if value.ends_with(char::is_alphabetic) => {
+                let plain = seconds(value).map(|seconds| seconds.to_string());
                 node.set(option, plain.as_deref().unwrap_or(value));
             }
             _ if strangers.contains(&at) => {}

@@ -14,6 +14,7 @@ mod quotad_inodes;
 mod services;
 mod spec;
 
+pub use brick::is_brick_of_release;
 pub use graph::Graph;
 pub use quotad_inodes::with_room_for_all_volumes;
 pub use spec::{

@@ -72,6 +72,7 @@ pub fn volume(layout: Layout, subvolumes: usize) -> Volume {
         quota: Default::default(),
         snap_max_hard_limit: 256,
         restored_from_snap: Uuid::nil(),
+        restored_from_name: None,
         snapshot: None,
         start_epoch: 1,
         forced_at: Vec::new(),

@@ -1,6 +1,6 @@
 //! The packaged hook scripts do what they are for.
 
-use super::field::{Backend, Field, Plan, SETTLE};
+use super::field::{Backend, CLIENT, Field, Plan, SETTLE};
 use super::former_bricks::{must, refused};
 
 /// The script writes into /etc/fstab: each machine gets an /etc of its own.
@@ -251,5 +251,57 @@ fn the_scripts_after_one_that_outlasts_its_command_are_run() {
     must(field.node(2), "sleep 2; touch /run/go");
     field.until("the next script has run", SETTLE, |it| {
         it.node(2).sh("test -e /run/next").exit == 0
+    });
+}
+
+#[test]
+fn a_daemon_that_is_stopped_ends_no_brick_under_another_nodes_pre_script() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    install_pre(
+        &field,
+        2,
+        "stop",
+        "S01look",
+        "touch /run/began; sleep 8; pgrep -cx -r S,R,D glusterfsd > /run/seen",
+    );
+    std::thread::scope(|scope| {
+        scope.spawn(|| field.gluster(1, "volume stop v"));
+        field.node(2).until("the script runs", SETTLE, |it| it.path("/run/began").exists());
+        field.node(1).end("TERM");
+    });
+    field.node(2).until("the script has ended", SETTLE, |it| it.sh("[ -s /run/seen ]").exit == 0);
+    assert_eq!(field.node(2).read("/run/seen"), "1\n");
+    assert!(field.must(3, "volume info v").contains("Status: Started"));
+}
+
+/// The mount's daemon is stopped by a script, after the command has looked at the mounts. A firewall keeps the mount from going on to
+/// another one. `prepare` gives the rest of the command.
+fn check_daemon_stopped_meanwhile(event: &str, prepare: fn(&Field) -> &'static str) {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    field.must(1, "volume create v node{1,2}:/srv/b/v force");
+    field.must(1, "volume start v");
+    must(&field.client, "mount -t glusterfs node3:/v /mnt/m && ls /mnt/m");
+    let rest = prepare(&field);
+    [1, 2].iter().for_each(|node| field.close_port_between(CLIENT, *node, 24007));
+    install_pre(&field, 1, event, "S01none", ":");
+    install_pre(&field, 3, event, "S01stop", "kill $(cat /run/glusterd.pid); sleep 1");
+    refused(&field, &format!("volume {event} v {rest}"), "node3, which is away");
+}
+
+#[test]
+fn no_brick_is_added_past_a_mount_whose_daemon_is_stopped_meanwhile() {
+    check_daemon_stopped_meanwhile("add-brick", |_| "node1:/srv/b/new force");
+}
+
+#[test]
+fn no_brick_is_removed_past_a_mount_whose_daemon_is_stopped_meanwhile() {
+    check_daemon_stopped_meanwhile("remove-brick", |field| {
+        field.must(1, "volume remove-brick v node2:/srv/b/v start");
+        field.until("the files have moved", SETTLE, |it| {
+            it.gluster(1, "volume remove-brick v node2:/srv/b/v status").out.contains("completed")
+        });
+        "node2:/srv/b/v commit"
     });
 }

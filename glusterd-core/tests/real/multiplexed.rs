@@ -4,8 +4,10 @@ use super::field::{Backend, Field, Plan, SETTLE};
 use super::findings::{OWN_DISK, Thaw};
 use super::former_bricks::{must, refused};
 use super::forming::bricks;
+use super::network;
 use super::unreadable::is_online;
 use super::writer::Writer;
+use std::time::Duration;
 
 fn make(field: &Field, name: &str) {
     field.must(1, &format!("volume create {name} node{{1,2,3}}:/srv/b/{name} force"));
@@ -25,10 +27,15 @@ fn process_counts(field: &Field) -> Vec<usize> {
     field.each(&[1, 2, 3], |node| field.node(node).sh("pgrep -x glusterfsd").out.lines().count())
 }
 
+/// [`Field::agree`] counts a process for each brick.
+fn await_pool(field: &Field) {
+    field.until("all are connected", SETTLE, |it| it.all().all(|node| it.connected(node) == 2));
+}
+
 fn change(field: &Field, volume: &str, count: usize) {
     field.must(1, &format!("volume set {volume} performance.io-thread-count {count}"));
     // Bricks load it after the command has answered, and free what has left in the background.
-    std::thread::sleep(std::time::Duration::from_secs(2));
+    std::thread::sleep(Duration::from_secs(2));
 }
 
 /// The shared process would tell clients the id of the deleted volume.
@@ -228,4 +235,85 @@ fn a_brick_on_a_frozen_disk_keeps_no_client_from_the_other_volumes() {
     drop(thaw);
     field.until("the brick runs", SETTLE, |_| is_online(node, "frozen node1:/srv/b/disk/b"));
     assert_eq!(process_counts(&field), [1; 3]);
+}
+
+/// With bitrot detection a shared process keeps what is left of a brick, and signs that in whenever it connects again.
+#[test]
+fn clients_get_the_port_of_the_process_that_has_the_brick_now() {
+    let field = multiplexed(&["a", "m", "z"]);
+    for name in ["a", "m", "z"] {
+        field.must(1, &format!("volume bitrot {name} enable"));
+    }
+    std::thread::sleep(Duration::from_secs(8));
+    for name in ["a", "z"] {
+        field.must(1, &format!("volume stop {name}"));
+        field.must(1, &format!("volume set {name} performance.io-thread-count 8"));
+        field.must(1, &format!("volume start {name}"));
+    }
+    let ask = "print([port_of(f'node{n}', f'/srv/b/{v}') for n in (1, 2, 3) for v in 'amz'])";
+    let ports = network::must(&field.client, ask);
+    field.each(&[1, 2, 3], |node| {
+        field.kill(node);
+        field.start(node);
+    });
+    await_pool(&field);
+    // The processes connect every three seconds.
+    std::thread::sleep(Duration::from_secs(6));
+    assert_eq!(network::must(&field.client, ask), ports);
+}
+
+/// The process listens at the socket of the brick that it was started for.
+#[test]
+fn a_brick_that_has_left_a_shared_process_does_not_take_its_socket() {
+    let field = multiplexed(&["a", "b", "c"]);
+    field.must(1, "volume set all cluster.brick-multiplex off");
+    field.must(1, "volume stop a");
+    // The other bricks are found only when the daemon has counted its peers.
+    for name in ["b", "c"] {
+        field.must(1, &format!("volume set {name} cluster.server-quorum-type server"));
+    }
+    field.must(1, "volume start a");
+    field.each(&[1, 2, 3], |node| field.kill(node));
+    field.node(2).end_process("/run/gluster/vols/a/node2-srv-b-a.pid", "KILL");
+    field.start(2);
+    field.until("the brick runs again", SETTLE, |it| {
+        servers_of(it, 2, "a") > 0 && process_counts(it)[1] == 2
+    });
+    field.each(&[1, 3], |node| field.start(node));
+    await_pool(&field);
+    let sockets =
+        field.node(2).sh("pgrep -ax glusterfsd | grep -o -- '-S [^ ]*' | sort | uniq -d").out;
+    assert_eq!(sockets, "");
+    field.must(1, "volume stop b");
+    field.until("the brick has left", SETTLE, |it| servers_of(it, 2, "b") == 0);
+}
+
+#[test]
+fn a_brick_gets_no_second_process_if_its_daemon_restarts_beside_one_that_stalls() {
+    let field = multiplexed(&["v"]);
+    let (node, log) = (field.node(2), "/var/log/glusterfs/glusterd.log");
+    let stalled = node.sh("pgrep -x glusterfsd").out;
+    field.must(1, "volume create w node2:/srv/b/w force");
+    must(node, &format!("kill -STOP {stalled}"));
+    std::thread::scope(|scope| {
+        scope.spawn(|| field.gluster(1, "volume start w force"));
+        node.until("the process is asked", SETTLE, |it| {
+            it.sh("ss -xlH | awk '$3 > 0' | grep -q gluster").exit == 0
+                && it.sh("grep -qx status=1 /var/lib/glusterd/vols/w/info").exit == 0
+        });
+        std::thread::sleep(Duration::from_secs(3));
+        field.kill(2);
+    });
+    // Otherwise it gets a process of its own only if it is started before the other brick is found.
+    field.until("the change", SETTLE, |it| {
+        it.gluster(1, "volume set all cluster.brick-multiplex off").exit == 0
+    });
+    field.start(2);
+    field.until("the brick waits, or runs", SETTLE, |it| {
+        node.read(log).contains("was asked to serve this brick too") || servers_of(it, 2, "w") > 0
+    });
+    assert_eq!(servers_of(&field, 2, "w"), 0);
+    must(node, &format!("kill -CONT {stalled}"));
+    field.until("the brick is adopted", SETTLE, |_| is_online(node, "w node2:/srv/b/w"));
+    assert_eq!(servers_of(&field, 2, "w"), 1);
 }

@@ -765,3 +765,16 @@ for _ in range(50):
     field.until("node2 is missed", SETTLE, |field| field.connected(1) == 1);
     field.must(1, "volume replace-brick v node2:/srv/b/v node3:/srv/b/v commit force");
 }
+
+/// A container on a member calls from its address, and from any port.
+#[test]
+fn a_waiting_node_follows_no_invitation_from_a_member_that_runs_stock() {
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    super::arrival::start_stock(&field);
+    let uuid = field.must(2, "system:: uuid get").replace("UUID: ", "");
+    field.node(1).end("TERM");
+    field.start(1);
+    let invite = format!("{ASK_AS_MEMBER}\nuuid = '{}'\nprint(ask(2, 1001))", uuid.trim());
+    let said = must(field.node(2), &invite);
+    assert!(said.contains("runs stock's glusterd, which invites nobody"), "{said}");
+}

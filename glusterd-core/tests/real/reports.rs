@@ -4,7 +4,7 @@ use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::{in_new_mount, must};
 use super::network;
 use super::operators::finds;
-use super::sandbox::{Kind, Sandbox};
+use super::sandbox::{Kind, Sandbox, is_release_11};
 use super::writer::Writer;
 
 const NODES: [usize; 3] = [1, 2, 3];
@@ -560,8 +560,9 @@ fn bricks_whose_files_would_have_one_name_are_refused() {
 fn a_reset_leaves_shards_ipv6_and_the_changelog() {
     let sandbox = Sandbox::started(Kind::Ours);
     sandbox.must("volume create v node1:/srv/b/v force");
+    sandbox.must("volume set v transport.address-family inet6");
     sandbox.must("volume start v");
-    for option in ["features.shard on", "transport.address-family inet6", "user.mark 1"] {
+    for option in ["features.shard on", "user.mark 1"] {
         sandbox.must(&format!("volume set v {option}"));
     }
     let left = |command: &str| {
@@ -854,4 +855,54 @@ fn a_node_that_was_away_ends_the_services_that_are_not_needed_any_more() {
     field.must(1, "volume stop b");
     field.start(3);
     field.until("one is left", SETTLE, |field| services(field) == "gfproxyd/a\n");
+}
+
+#[test]
+fn a_new_mount_has_the_time_limits_that_were_set_with_a_unit() {
+    let field = pool();
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v");
+    field.must(1, "volume set v network.ping-timeout 1min network.frame-timeout 1h");
+    fill(&field, 1);
+    field.each(&NODES, |node| must(field.node(node), "pkill -STOP -x glusterfsd"));
+    std::thread::scope(|scope| {
+        scope.spawn(|| must(&field.client, "echo x > /mnt/m/late && sync /mnt/m/late"));
+        // A mount looks for calls without an answer every ten seconds.
+        std::thread::sleep(std::time::Duration::from_secs(13));
+        field.each(&NODES, |node| must(field.node(node), "pkill -CONT -x glusterfsd"));
+    });
+}
+
+#[test]
+fn a_started_volume_gets_no_address_family_that_its_hosts_lack() {
+    let field = pool();
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v");
+    field.must(1, "volume start v");
+    let said = field.gluster(2, "volume set v transport.address-family inet6");
+    assert!(is_served(&field, "v"), "{said:?}");
+    assert!(said.err.contains("node1 has no address of the family inet6"), "{said:?}");
+    field.add_inet6();
+    field.must(2, "volume set v transport.address-family inet6");
+}
+
+/// As after an upgrade from 10 with all nodes stopped. The first node starts its bricks from its files.
+#[test]
+fn a_brick_that_starts_with_files_of_the_former_release_takes_options() {
+    if !is_release_11() {
+        return println!("GlusterFS 10 has no former release: this runs on 11");
+    }
+    let field = pool();
+    field.must(1, "volume create v node1:/srv/b/v");
+    fill(&field, 1);
+    must(&field.client, "umount /mnt/m");
+    field.each(&NODES, |node| field.cut_power(node));
+    let as_of_10 = "sed -i '/^volume v-simple-quota/,/^end-volume/d; s/subvolumes v-simple-quota/subvolumes v-locks/' \
+                    /var/lib/glusterd/vols/v/v.node1.*.vol";
+    must(field.node(1), as_of_10);
+    field.start(1);
+    field.until("the brick runs", SETTLE, |it| is_served(it, "v"));
+    field.each(&[2, 3], |node| field.start(node));
+    field.agree(&NODES).unwrap();
+    field.mount("v");
+    field.must(2, "volume set v server.root-squash on");
+    field.client.until("root is squashed", SETTLE, |it| it.sh("mktemp -p /mnt/m").exit != 0);
 }

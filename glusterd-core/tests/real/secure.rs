@@ -303,3 +303,15 @@ fn no_brick_comes_to_a_node_that_lacks_what_the_options_name() {
     field.must(1, "volume set w changelog.changelog-dir /srv/other");
     assert_eq!(field.node(1).sh("stat -c %a /srv/other").out, "700\n");
 }
+
+/// etcd lets a node in that was installed anew without the switch.
+#[test]
+fn nodes_with_and_without_encrypted_management_are_named() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 2), 2);
+    field.node(1).end("TERM");
+    must(field.node(1), &format!("{FOLDER}; {CERTIFICATES}"));
+    field.start(1);
+    field.node(2).until("it is found", super::field::SETTLE, |it| {
+        it.sh("glusterd health").out.contains("Management is encrypted on node1, and not on node2")
+    });
+}

@@ -559,3 +559,43 @@ fn a_node_goes_to_the_one_that_has_its_vote() {
         field.must(3, "volume info a").contains(&format!("user.mark: {elected}"))
     });
 }
+
+#[test]
+fn a_volume_that_stock_has_started_first_takes_no_empty_folder_for_its_brick() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, &format!("volume create a replica 3 {}", on_each_node("/srv/b/a")));
+    exchange_for_stock(&field);
+    field.must(1, "volume start a");
+    field.mount("a");
+    assert_eq!(field.client.sh("echo x > /mnt/m/f; umount /mnt/m").exit, 0);
+    exchange_for_ours(&field);
+    field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    field.must(1, "volume stop a");
+    assert_eq!(field.node(2).sh("rm -r /srv/b/a && mkdir /srv/b/a").exit, 0);
+    let said = field.gluster(1, "volume start a");
+    assert!(said.exit != 0 && said.err.contains("node2"), "{said:?}");
+    assert_ne!(field.node(2).sh("getfattr -n trusted.glusterfs.volume-id /srv/b/a").exit, 0);
+}
+
+#[test]
+fn a_rebalance_that_stock_has_stopped_does_not_start_again() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, &format!("volume create a {}", on_each_node("/srv/b/a")));
+    field.must(1, "volume set a debug.delay-gen posix delay-gen.delay-percentage 100 delay-gen.enable setxattr");
+    field.must(1, "volume set a delay-gen.delay-duration 500000");
+    field.must(1, "volume start a");
+    field.mount("a");
+    assert_eq!(field.client.sh("cd /mnt/m && seq 60 | xargs -P20 -n1 mkdir").exit, 0);
+    field.must(1, "volume rebalance a start");
+    exchange_for_stock(&field);
+    field.until("it is stopped", SETTLE, |it| it.gluster(1, "volume rebalance a stop").exit == 0);
+    let moving = "pgrep -f 'process-name [r]ebalance'";
+    field.until("the processes have ended", SETTLE, |it| {
+        it.all().all(|node| it.node(node).sh(moving).exit != 0)
+    });
+    exchange_for_ours(&field);
+    field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    field.must(2, "volume set a user.mark 1");
+    assert!(field.all().all(|node| field.node(node).sh(moving).exit != 0));
+    assert!(field.gluster(3, "volume rebalance a status").err.contains("not started"));
+}

@@ -217,10 +217,15 @@ fn other_pool_works(field: &Field, ran: &[String]) {
 fn check_detach_first(backend: Backend) {
     let field = with_node_in_other_pool(backend);
     let ran = bricks(&field, &[3, 4]);
+    let ratio = "all cluster.server-quorum-ratio";
+    for (node, percent) in [(1, 51), (1, 52), (1, 53), (4, 47)] {
+        change(&field, node, &format!("volume set {ratio} {percent}%"));
+    }
     change(&field, 1, "peer detach node3 force");
     install_ours(&field, &[3]);
     install_ours(&field, &[4]);
     other_pool_works(&field, &ran);
+    assert!(field.must(4, &format!("volume get {ratio}")).contains("47%"));
 }
 
 #[test]

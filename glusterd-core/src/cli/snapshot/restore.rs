@@ -43,6 +43,7 @@ fn restored(volume: &Volume, snapshot: &VolumeSnapshot) -> Volume {
         forced_at: volume.forced_at.clone(),
         options,
         restored_from_snap: snapshot.id,
+        restored_from_name: None,
         snapshot: None,
         task: None,
         sessions: volume.sessions.iter().map(stopped).collect(),

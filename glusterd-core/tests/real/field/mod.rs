@@ -206,6 +206,11 @@ impl Field {
         self.wires.close_port(port, node);
     }
 
+    /// From now on the machine `from` does not reach this port of the node.
+    pub fn close_port_between(&self, from: usize, node: usize, port: u16) {
+        self.wires.close_port_between(port, from, node);
+    }
+
     /// From now on no other node reaches this port of the node; clients do, and it reaches theirs.
     pub fn close_port_of(&self, node: usize, port: u16) {
         let others = self.all().filter(|other| *other != node);

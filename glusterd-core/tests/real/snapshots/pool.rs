@@ -9,7 +9,11 @@ const NODES: [usize; 3] = [1, 2, 3];
 
 /// A pool of three with a started volume of three copies on btrfs, mounted on the client.
 fn field() -> Field {
-    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field_on(Backend::Local)
+}
+
+fn field_on(backend: Backend) -> Field {
+    let field = Field::pool(Plan::of(backend, 3), 3);
     field.each(&NODES, |node| make_bricks(field.node(node)));
     field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b1/brick");
     field.must(1, "volume start v");
@@ -243,4 +247,81 @@ fn subvolumes_are_closed_to_users_and_stay_while_they_are_mounted() {
     node.end("TERM");
     field.start(2);
     field.until("it is removed", SETTLE, |field| copies_on(field, 2) == 0);
+}
+
+fn exchange_files(field: &Field, script: &str) {
+    field.each(&NODES, |node| {
+        field.node(node).end("TERM");
+        super::must(field.node(node), &format!("cd /var/lib/glusterd && {script}"));
+    });
+}
+
+/// The files are changed as by stock's daemon, which has no snapshots on btrfs.
+#[test]
+fn snapshots_stay_as_another_daemon_has_switched_them() {
+    let field = field();
+    for line in ["create on v no-timestamp", "create off v no-timestamp", "activate off"] {
+        field.must(1, &format!("snapshot {line}"));
+    }
+    let switch = |name, status| {
+        format!(
+            "sed -i 's/^status=.*/status={status}/; s/^version=.*/version=9/' snaps/{name}/*/info"
+        )
+    };
+    exchange_files(&field, &format!("{} && {}", switch("on", 1), switch("off", 2)));
+    field.each(&NODES, |node| field.start(node));
+    for node in NODES {
+        let line = format!("volume set v user.mark {node}");
+        field.until(&line, SETTLE, |it| it.gluster(node, &line).exit == 0);
+    }
+    let is_active = |name| field.must(3, &format!("snapshot info {name}")).contains("Started");
+    assert_eq!(["on", "off"].map(is_active), [true, false]);
+    super::must(&field.client, "umount /mnt/m");
+    super::mount(&field.client, "snaps/on/v");
+}
+
+/// By the usual recipe the new installation gets its former uuid and the files of its peers.
+#[test]
+fn a_pool_that_a_node_without_volumes_has_begun_gets_the_snapshots_and_the_op_version() {
+    let field = field();
+    field.must(1, "snapshot create s v no-timestamp");
+    let op_version = field.must(1, "volume get all cluster.op-version");
+    field.agree(&NODES).unwrap();
+    exchange_files(&field, "rm -r coordination/local");
+    field.cut_power(1);
+    let anew = "cd /var/lib/glusterd && rm -r vols snaps options coordination && sed -i '/^UUID=/!d' glusterd.info";
+    super::must(field.node(1), anew);
+    field.start(1);
+    field.until("node1 begins", SETTLE, |it| {
+        it.node(1).sh("glusterd coordinator begin --yes").exit == 0
+    });
+    field.each(&[2, 3], |node| field.start(node));
+    for node in [2, 3] {
+        let line = format!("volume set v user.mark {node}");
+        field.until(&line, SETTLE, |it| it.gluster(node, &line).exit == 0);
+    }
+    let found = ["snapshot list", "volume get all cluster.op-version"].map(|it| field.must(2, it));
+    assert_eq!(found, ["s\n".to_owned(), op_version]);
+}
+
+/// The package was purged, and another daemon has made one snapshot and deleted the other.
+#[test]
+fn snapshots_are_compared_with_etcd_without_a_note_of_what_was_written() {
+    let field = field_on(Backend::Etcd);
+    field.must(1, "snapshot create made v no-timestamp");
+    field.agree(&NODES).unwrap();
+    field.each(&NODES, |node| {
+        super::must(field.node(node), "cp -a /var/lib/glusterd/snaps/made /run")
+    });
+    field.must(1, "snapshot delete made");
+    field.must(1, "snapshot create gone v no-timestamp");
+    field.agree(&NODES).unwrap();
+    exchange_files(&field, "rm -r coordination snaps/gone && cp -r /run/made snaps");
+    field.each(&NODES, |node| field.start(node));
+    field.node(1).until("it asks", SETTLE, |it| {
+        it.sh("glusterd coordinator keep").err.contains("snapshot gone")
+    });
+    super::must(field.node(1), "glusterd coordinator keep files --yes --force");
+    field.agree(&NODES).unwrap();
+    assert_eq!(field.must(3, "snapshot list"), "made\n");
 }

@@ -351,3 +351,20 @@ fn no_file_system_is_deleted_while_the_way_to_a_brick_cannot_be_read() {
     });
     must(&machine, "ls /srv/b/a/link/other");
 }
+
+/// Without a daemon the bricks would hold writes back for two minutes.
+#[test]
+fn a_daemon_that_is_stopped_during_a_snapshot_lets_writers_go_on() {
+    let (machine, (taker, word)) = (machine(), taker());
+    must(&machine, "echo x > /mnt/m/file");
+    machine.intercept(taker, word, "touch /run/taking; sleep 5");
+    std::thread::scope(|scope| {
+        scope.spawn(|| machine.gluster("snapshot create s v no-timestamp"));
+        machine.until("writers wait", SETTLE, |it| it.path("/run/taking").exists());
+        machine.end("TERM");
+    });
+    must(&machine, "(rm /mnt/m/file; touch /run/removed) > /dev/null 2>&1 &");
+    machine.until("the file is removed", SETTLE, |it| it.path("/run/removed").exists());
+    machine.start();
+    assert_eq!(machine.must("snapshot list"), "No snapshots present\n");
+}

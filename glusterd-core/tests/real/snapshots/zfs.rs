@@ -81,6 +81,11 @@ fn snapshots_on_zfs_outlast_this_daemon() {
     is_served("own");
     machine.must("snapshot delete own");
     assert_eq!(snapshots(&machine), 1);
+    machine.must("snapshot activate s1");
+    machine.end("TERM");
+    machine.start();
+    assert!(machine.must("snapshot info s1").contains("Started"));
+    shows(&machine, "snaps/s1/v", "one");
 }
 
 #[test]
