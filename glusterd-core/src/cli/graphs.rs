@@ -6,7 +6,7 @@
 
 use crate::model::{Kind, Volume, daemon_port};
 use crate::ops::PlanContext;
-use crate::options::{Graphs, OptionMap, check_nodes, start_faults};
+use crate::options::{Graphs, OptionMap, TABLE, check_conversion, check_nodes, start_faults};
 use crate::volgen::{Facts, Spec, VolgenError, Wire, graph, specs, trial};
 
 pub struct VolumeGraphs<'a> {
@@ -80,13 +80,23 @@ impl<'a> VolumeGraphs<'a> {
             Err(error) => vec![shown(error)],
         };
         // Options reach every brick alike.
-        std::iter::once(Spec::Brick(0)).chain(clients(volume)).flat_map(of_graph).collect()
+        let graphs = std::iter::once(Spec::Brick(0)).chain(clients(volume));
+        graphs.flat_map(of_graph).chain(faults_of_signer(volume)).collect()
     }
 
     fn try_one(&self, volume: &Volume, more: &[(&str, &str)], spec: Spec) -> Result<(), String> {
         let graph = trial(volume, more, spec, &self.facts).map_err(shown)?;
         check_nodes(self.map(), graph.nodes())
     }
+}
+
+/// The signer has one graph for all volumes, and signs no file of any of them if it does not start.
+fn faults_of_signer(volume: &Volume) -> impl Iterator<Item = String> {
+    TABLE.iter().filter(|opt| opt.xlator == "features/bit-rot").filter_map(|opt| {
+        let value = volume.options.value(opt.key)?;
+        let expected = check_conversion(opt.xlator, opt.option, value).err()?;
+        Some(format!("option {} {value}: expected {expected}", opt.option))
+    })
 }
 
 /// The untrusted client, and the self-heal daemon where there is one.

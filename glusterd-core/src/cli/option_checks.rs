@@ -14,7 +14,7 @@ use super::stale_attributes::refuse_stale_attributes;
 use super::unhealed::check_former_bricks;
 use crate::model::{OP_VERSION_10, Refusal};
 use crate::ops::PlanContext;
-use crate::options::{OptionChange, refuse_unreachable_quorum};
+use crate::options::{OptionChange, refuse_higher_priority, refuse_unreachable_quorum};
 
 /// Whether a change is compared with the files that volumes have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +37,7 @@ pub async fn check_option_change(
     refuse_options_in_motion(cx.view, change)?;
     for (before, after) in change.before_and_after(&cx.view.volumes) {
         refuse_unreachable_quorum(before, after)?;
+        refuse_higher_priority(before, after)?;
     }
     refuse_unreadable_changelog(cx.view, change)?;
     refuse_snapd_at_other_port(cx.view, change)?;

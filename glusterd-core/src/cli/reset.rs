@@ -10,7 +10,7 @@ use super::replication::{keep_hearing, refuse_deafness};
 use super::set::{commit, lifts_quorum, pool, target};
 use crate::model::Refusal;
 use crate::ops::{Access, CommandHooks, Commit, Operation, PlanContext};
-use crate::options::{Graphs, OptionChange, ResetRequest, Target, reset};
+use crate::options::{Graphs, OptionChange, ResetRequest, Target, end_extra_expression, reset};
 use crate::rpc::Dict;
 use async_trait::async_trait;
 
@@ -59,7 +59,10 @@ impl Operation for ResetVolume {
         if let Target::Volume(volume) = request.target {
             let named = request.key.map(|key| (key.to_owned(), "off".to_owned()));
             refuse_deafness(cx.view.options(), volume, named.as_slice())?;
-            reset.change.volumes.iter_mut().for_each(|after| keep_hearing(volume, after));
+            for after in &mut reset.change.volumes {
+                keep_hearing(volume, after);
+                end_extra_expression(volume, after);
+            }
         }
         common::put_id(cx.view, &self.volume, reply);
         self.check_start(cx, &reset.change)?;

@@ -28,7 +28,6 @@ pub(super) fn first_records(
             edits.push(Edit::TakeVolume(Box::new(taken_volume(volume, there)), *state));
         }
     }
-    // Of a pool that has begun they are not taken up again: they may have been deleted while this node was away.
     for (name, snapshot) in on_disk.snapshots.iter() {
         if versioned.view.snapshots.get(name).is_none_or(|there| {
             (there.created_ms, there.volume.version)

@@ -4,7 +4,7 @@ use super::lineage::NewBeginning;
 use super::takeover::Takeover;
 use crate::membership::is_free;
 use crate::mirror::{Changed, ChangedSnapshot, Changes, options_state, volume_state};
-use crate::model::{NodeId, Volume, VolumeId, VolumeName, VolumeSnapshot};
+use crate::model::{NodeId, OP_VERSION_MIN, Volume, VolumeId, VolumeName, VolumeSnapshot};
 use crate::store::{VersionedView, View};
 use coord_api::Result;
 use std::sync::Arc;
@@ -78,10 +78,13 @@ impl Takeover {
         // A node that is probed notes its pool before it writes that pool's op-version and peers.
         let is_named = |id: &NodeId| files.peers.contains_key(id) || changes.left.contains(id);
         let names_member = view.others().any(|it| is_named(&it.id));
+        // A new installation with a neighbour's volumes has the highest op-version of its own release.
+        let has_begun_blank = !files.volumes.is_empty()
+            && (view.volumes.is_empty() || view.op_version() == OP_VERSION_MIN);
         let is_meant = match versioned.pool == self.identity.pool {
             true => names_member || view.others().next().is_none(),
             // The node that has begun the pool may have been installed anew, and have known neither volumes nor their op-version.
-            false => names_member && !files.volumes.is_empty() || self.begins_apart(versioned),
+            false => names_member && has_begun_blank || self.begins_apart(versioned),
         };
         self.identity.op_version.filter(|_| is_meant)
     }

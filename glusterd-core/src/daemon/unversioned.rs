@@ -13,6 +13,7 @@ use crate::model::{Brick, DefragStatus, NodeId, Peer, Task, TaskKind, Volume, Vo
 use crate::store::{Edit, View};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use uuid::Uuid;
 
 /// What a node finds at its start.
 #[derive(Clone, Copy)]
@@ -22,8 +23,8 @@ pub(super) struct FoundAtStart<'a> {
     pub written_names: &'a BTreeMap<NodeId, u64>,
     /// Volumes whose rebalance process runs here.
     pub moving: &'a BTreeSet<VolumeName>,
-    /// Volumes that stock's daemon has served since this one wrote their files.
-    pub served_by_stock: &'a BTreeSet<VolumeName>,
+    /// Volumes that stock's daemon has served since this one wrote their files, each with the task that it had then.
+    pub served_by_stock: &'a BTreeMap<VolumeName, Option<Uuid>>,
     /// The file systems of this node's bricks, by their paths, where the service does not know them.
     pub fsids: &'a BTreeMap<String, u64>,
     /// This daemon has never written the files. Otherwise it sees what others have changed of the limits.
@@ -94,14 +95,21 @@ impl FoundAtStart<'_> {
         for brick in after.bricks.iter_mut().filter(|it| it.node == there.me && it.fsid == 0) {
             brick.fsid = self.fsids.get(&brick.path).copied().unwrap_or(0);
         }
-        if let Some(task) = after.task.as_mut().filter(|it| self.was_stopped(it, own, volume)) {
+        let is_outdated = self.is_task_outdated(own, volume);
+        let is_stopped = |task: &&mut Task| {
+            is_outdated
+                && task.is_running()
+                && task.kind != TaskKind::RemoveBrick
+                && volume.nodes_of_task(task).contains(&there.me)
+        };
+        if let Some(task) = after.task.as_mut().filter(is_stopped) {
             (task.status, task.over) = (DefragStatus::Stopped, true);
         }
         let mut ended = None;
         if let Some(own) = own.task.as_ref().filter(|own| !own.id.is_nil())
             && !there.progress.contains_key(&(own.id, there.me))
             && volume.nodes_of_task(own).contains(&there.me)
-            && let Some(task) = self.task_with(own, &after)
+            && let Some(task) = self.task_with(own, &after, is_outdated)
         {
             ended = self.files.progress.get(&(task.id, there.me)).copied();
             after.task = Some(task);
@@ -110,18 +118,15 @@ impl FoundAtStart<'_> {
         changed.into_iter().chain(ended.map(Edit::PutProgress)).collect()
     }
 
-    /// Whether stock's daemon has stopped the service's `task`: it forgets a rebalance then, under the same version. No rebalance begins
-    /// while one of its nodes is away, so the files `own` have had it.
-    fn was_stopped(&self, task: &Task, own: &Volume, there: &Volume) -> bool {
-        task.is_running()
-            && task.kind != TaskKind::RemoveBrick
-            && self.served_by_stock.contains(&own.name)
-            && there.nodes_of_task(task).contains(&self.files.me)
-            && own.task.as_ref().is_none_or(|it| it.id != task.id)
+    /// Whether stock's daemon has run here while the service's task of the volume was the last one, and has replaced or forgotten that.
+    /// Neither raises the version. A node that was away when a task began has never had it.
+    fn is_task_outdated(&self, own: &Volume, there: &Volume) -> bool {
+        let id = |volume: &Volume| volume.task.as_ref().map(|task| task.id);
+        self.served_by_stock.get(&there.name) == Some(&id(there)) && id(own) != id(there)
     }
 
-    /// The volume's task, with how `own` stands here. `None`: that one is of the past.
-    fn task_with(&self, own: &Task, volume: &Volume) -> Option<Task> {
+    /// The volume's task, with how `own` stands here. `None`: that one is of the past. `is_later`: it is known to have begun after the volume's.
+    fn task_with(&self, own: &Task, volume: &Volume, is_later: bool) -> Option<Task> {
         use DefragStatus::{Complete, Failed, NotStarted};
         match &volume.task {
             Some(task) if task.id == own.id => (!task.over).then(|| match task.status {
@@ -133,9 +138,8 @@ impl FoundAtStart<'_> {
             }),
             Some(task) if task.is_running() || task.is_open_removal() => None,
             // A removal raises the version.
-            _ => (own.is_running()
-                && own.kind != TaskKind::RemoveBrick
-                && self.moving.contains(&volume.name))
+            _ => (own.kind != TaskKind::RemoveBrick
+                && (is_later || own.is_running() && self.moving.contains(&volume.name)))
             .then(|| own.clone()),
         }
     }
@@ -147,8 +151,6 @@ mod tests {
     use crate::model::{Counts, LimitKind, PeerState, Progress, QuotaLimit};
     use crate::supervise::sample;
     use DefragStatus::*;
-    use std::sync::Arc;
-    use uuid::Uuid;
 
     fn with_task(id: u128, status: DefragStatus, is_noted: bool) -> View {
         let (id, kind, bricks) = (Uuid::from_u128(id), TaskKind::Rebalance, vec![]);
@@ -178,7 +180,7 @@ mod tests {
             files: &files,
             written_names: &BTreeMap::new(),
             fsids: &BTreeMap::new(),
-            served_by_stock: &BTreeSet::new(),
+            served_by_stock: &BTreeMap::new(),
             moving: &moving,
             is_first_start: true,
         }
@@ -207,6 +209,39 @@ mod tests {
     }
 
     #[test]
+    fn only_a_node_that_has_had_a_task_tells_what_stock_has_made_of_it() {
+        let check =
+            |had: Option<u128>, files: &View, there: &View, want: Option<(u128, DefragStatus)>| {
+                let found = FoundAtStart {
+                    files,
+                    written_names: &BTreeMap::new(),
+                    fsids: &BTreeMap::new(),
+                    moving: &BTreeSet::new(),
+                    served_by_stock: &[(sample::name("v"), had.map(Uuid::from_u128))].into(),
+                    is_first_start: false,
+                };
+                let task = found.edits(there).into_iter().find_map(|edit| match edit {
+                    Edit::PutVolume(volume) => volume.task,
+                    _ => None,
+                });
+                assert_eq!(task.map(|it| (it.id.as_u128(), it.status)), want, "{had:?}");
+            };
+        let (without, running) =
+            (sample::view(vec![sample::volume("v", &["/a"])]), with_task(5, Started, false));
+        check(Some(5), &without, &running, Some((5, Stopped)));
+        check(None, &without, &running, None);
+        check(Some(4), &with_task(4, Complete, true), &running, None);
+        check(
+            Some(5),
+            &with_task(6, Failed, true),
+            &with_task(5, Complete, false),
+            Some((6, Failed)),
+        );
+        check(None, &with_task(6, Started, false), &without, Some((6, Started)));
+        check(Some(4), &with_task(4, Failed, true), &with_task(5, Complete, false), None);
+    }
+
+    #[test]
     fn limits_that_the_first_node_has_missed_are_added() {
         let with = |folders: u128| {
             let mut volume = sample::volume("v", &["/a"]);
@@ -220,7 +255,7 @@ mod tests {
                 files: &with(own),
                 written_names: &BTreeMap::new(),
                 fsids: &BTreeMap::new(),
-                served_by_stock: &BTreeSet::new(),
+                served_by_stock: &BTreeMap::new(),
                 moving: &BTreeSet::new(),
                 is_first_start,
             };
@@ -252,7 +287,7 @@ mod tests {
                 written_names,
                 fsids,
                 moving,
-                served_by_stock: moving,
+                served_by_stock: &BTreeMap::new(),
                 is_first_start: true,
             };
             match &found.edits(&with(&[1, 2], 2))[..] {
@@ -280,7 +315,7 @@ mod tests {
                 files: &with(in_file),
                 written_names: &[(id, names_digest(&peer(written)))].into(),
                 fsids: &BTreeMap::new(),
-                served_by_stock: &BTreeSet::new(),
+                served_by_stock: &BTreeMap::new(),
                 moving: &BTreeSet::new(),
                 is_first_start: false,
             };

@@ -40,8 +40,8 @@ pub struct Loaded {
     pub unreadable: Vec<(VolumeName, String)>,
     /// The peers that stock's daemon has as `Peer Rejected`. Their volumes and this node's have gone separate ways.
     pub rejected: Vec<NodeId>,
-    /// Volumes that stock's daemon has served since this one wrote them, and that come out of no backup.
-    pub served_by_stock: BTreeSet<VolumeName>,
+    /// Volumes that stock's daemon has served since this one wrote them, each with the task that it had then.
+    pub served_by_stock: BTreeMap<VolumeName, Option<Uuid>>,
     /// Volumes of which a former build has not noted what it wrote.
     pub without_note: BTreeSet<VolumeName>,
     /// A power cut has emptied the note of what this daemon wrote last.
@@ -150,7 +150,7 @@ impl Mirror {
         let backups = self.out_of_backup(&changes, &view, &beside, &note.names);
         let lost = note.lost(&found, changes.is_detached || backups.may_lack_volumes);
         let without_note = note.without_state();
-        let served_by_stock = self.served_by_stock(&view, &backups);
+        let served_by_stock = self.served_by_stock(&view, &note, &backups);
         let (damage, states) = (report.damage, found.volumes);
         let foreign = found.damaged.difference(&note.own);
         let unreadable = foreign.filter_map(|name| self.why_unreadable(name, &damage)).collect();
@@ -174,9 +174,19 @@ impl Mirror {
         }
     }
 
-    fn served_by_stock(&self, view: &View, backups: &OutOfBackup) -> BTreeSet<VolumeName> {
-        let served = view.volumes.values().filter(|it| self.was_served_by_stock(it));
-        served.map(|it| it.name.clone()).filter(|it| !backups.volumes.contains(it)).collect()
+    fn served_by_stock(
+        &self,
+        view: &View,
+        note: &Note,
+        backups: &OutOfBackup,
+    ) -> BTreeMap<VolumeName, Option<Uuid>> {
+        let is_served = |it: &&Arc<Volume>| {
+            note.own.contains(&it.name)
+                && !backups.volumes.contains(&it.name)
+                && self.was_served_by_stock(it)
+        };
+        let served = view.volumes.values().filter(is_served);
+        served.map(|it| (it.name.clone(), note.tasks.get(&it.name).copied())).collect()
     }
 
     /// Of the snapshots that are there. One whose files cannot be read has not been deleted.
@@ -332,7 +342,7 @@ mod tests {
             (name.clone(), volume_state(volume, files.op_version()))
         };
         let loaded = Loaded {
-            served_by_stock: BTreeSet::new(),
+            served_by_stock: BTreeMap::new(),
             backups: OutOfBackup::default(),
             states: files.volumes.iter().map(state).collect(),
             beside: BTreeMap::new(),

@@ -57,6 +57,8 @@ pub(super) struct Note {
     pub copies: BTreeMap<VolumeName, Uuid>,
     /// Which they are, as far as this build has written them.
     pub snapshot_ids: BTreeMap<SnapshotName, Uuid>,
+    /// The last task of each volume that has had one.
+    pub tasks: BTreeMap<VolumeName, Uuid>,
     volumes: BTreeMap<VolumeName, Written>,
     /// Digests of the lists of limits: the last one, and the one before.
     quotas: BTreeMap<VolumeName, (u64, u64)>,
@@ -168,6 +170,10 @@ impl Note {
         let state = volume_state(volume, op_version);
         let written = Written::next(self.volumes.get(&volume.name).copied(), state);
         self.volumes.insert(volume.name.clone(), written);
+        match &volume.task {
+            Some(task) => self.tasks.insert(volume.name.clone(), task.id),
+            None => self.tasks.remove(&volume.name),
+        };
         let quota = beside_info::digest(&quota_text(volume));
         let noted = self.quotas.entry(volume.name.clone()).or_insert((quota, quota));
         if noted.0 != quota {
@@ -227,6 +233,7 @@ impl Note {
     pub fn own_only(&mut self, names: BTreeSet<VolumeName>) {
         self.volumes.retain(|name, _| names.contains(name));
         self.quotas.retain(|name, _| names.contains(name));
+        self.tasks.retain(|name, _| names.contains(name));
         self.own = names;
     }
 

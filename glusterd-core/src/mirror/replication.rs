@@ -193,7 +193,11 @@ impl Mirror {
             session.settings = settings(&conf);
             session.may_be_incomplete = !is_noted && (note.is_none() || !has_bricks);
             // A power cut may have emptied the settings. Without them a session could delete files at the other site.
-            let is_whole = has_bricks && !is_backup && (note.is_none() || !conf.is_empty());
+            // A session that stock's daemon has created anew has none yet.
+            let is_anew = is_by_stock
+                && found.as_ref().is_some_and(|it| it.state == ReplicationState::Created);
+            let is_whole =
+                has_bricks && !is_backup && (note.is_none() || !conf.is_empty() || is_anew);
             session.state = match &found {
                 Some(found) if is_noted || is_whole => found.state,
                 // Stock's daemon notes no start where the volume has no bricks, nor on a node that has joined later.

@@ -14,6 +14,10 @@ enum Conversion {
     Boolean,
     Int32,
     Uint32,
+    /// A number of threads.
+    Uint32FromOne,
+    /// Entries `PATTERN:PRIORITY`, with commas between them.
+    Priorities,
     Seconds,
     /// With 0 the changelog begins files without a pause, and each replaces the last one of the same second.
     SecondsFromOne,
@@ -27,7 +31,8 @@ enum Conversion {
 }
 
 use Conversion::{
-    Boolean, Int32, OneOf, Operations, PercentOrSize, Seconds, SecondsFromOne, Short, Size, Uint32,
+    Boolean, Int32, OneOf, Operations, PercentOrSize, Priorities, Seconds, SecondsFromOne, Short,
+    Size, Uint32, Uint32FromOne,
 };
 
 const FSYNC_MODES: &[&str] =
@@ -44,6 +49,8 @@ const CONVERSIONS: &[(&str, &str, Conversion)] = &[
     ("cluster/replicate", "read-subvolume-index", Int32),
     ("debug/delay-gen", "delay-duration", Uint32),
     ("debug/delay-gen", "enable", Operations),
+    ("features/bit-rot", "expiry-time", Uint32),
+    ("features/bit-rot", "signer-threads", Uint32FromOne),
     ("features/cdc", "compression-level", Int32),
     ("features/cdc", "mem-level", Int32),
     ("features/cdc", "min-size", Int32),
@@ -51,6 +58,7 @@ const CONVERSIONS: &[(&str, &str, Conversion)] = &[
     ("features/changelog", "rollover-time", SecondsFromOne),
     ("features/leases", "lease-lock-recall-timeout", Seconds),
     ("features/upcall", "cache-invalidation-timeout", Seconds),
+    ("performance/io-cache", "priority", Priorities),
     ("performance/io-threads", "watchdog-secs", Int32),
     ("protocol/server", "gid-timeout", Seconds),
     ("protocol/server", "transport.listen-backlog", Size),
@@ -83,6 +91,8 @@ impl Conversion {
             Boolean => boolean(text).is_some(),
             Int32 => number::integer(text).is_some_and(|it| i32::try_from(it).is_ok()),
             Uint32 => number::unsigned(text).is_some_and(|it| u32::try_from(it).is_ok()),
+            Uint32FromOne => Uint32.takes(text) && number::unsigned(text) != Some(0),
+            Priorities => !text.contains(":-"),
             Seconds => number::seconds(text).is_some(),
             SecondsFromOne => number::seconds(text).is_some_and(|it| it > 0),
             Size => number::size(text).is_some(),
@@ -103,6 +113,8 @@ impl Conversion {
             Boolean => "on or off".to_owned(),
             Int32 => format!("a number from {} to {}", i32::MIN, i32::MAX),
             Uint32 => format!("a number from 0 to {}", u32::MAX),
+            Uint32FromOne => format!("a number from 1 to {}", u32::MAX),
+            Priorities => "priorities from 0 on".to_owned(),
             Seconds => "a number of seconds from 0 on".to_owned(),
             SecondsFromOne => "a number of seconds from 1 on".to_owned(),
             Size => "a decimal number".to_owned(),
@@ -129,6 +141,8 @@ mod tests {
         check("data-self-heal", &["on", "disable"], &["open"]);
         check("brick-uid", &["-1", "2147483647"], &["2147483648"]);
         check("max-hardlinks", &["0", "0xffffffff"], &["-1", "4294967296"]);
+        check("signer-threads", &["1", "8"], &["0", "-1", "many"]);
+        check("priority", &["*.a:0,*.b:3"], &["*.a:1,*.b:-1"]);
         check("gid-timeout", &["0", "600"], &["-1"]);
         check("rollover-time", &["1", "1min"], &["0"]);
         check("transport.listen-backlog", &["1024"], &["0x10"]);

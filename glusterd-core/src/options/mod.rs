@@ -5,6 +5,7 @@
 
 mod address;
 mod apply;
+mod cache_priority;
 mod client_quorum;
 mod conversions;
 mod creation;
@@ -38,6 +39,7 @@ mod value;
 
 pub use address::{admits, admits_to_directory, directory_host_names, host_names};
 pub use apply::{OptionChange, apply_set, switch_ganesha};
+pub use cache_priority::refuse_higher_priority;
 pub use client_quorum::{has_client_quorum, refuse_unreachable_quorum, takes_writes};
 pub use conversions::check_conversion;
 pub use creation::{refresh_op_versions, set_client_threads, set_creation_defaults};
@@ -49,7 +51,7 @@ pub use help::{help_text, help_xml};
 pub use map::OptionMap;
 pub use node::{TranslatorNode, check_nodes};
 pub use of_data::{
-    COMPRESSION, changes_expressions, is_bound_to_data, is_needed_by_files,
+    COMPRESSION, changes_expressions, end_extra_expression, is_bound_to_data, is_needed_by_files,
     note_former_expressions, rehashed_names, renamed_attribute, with_stale_attributes,
 };
 pub use of_process::{is_apart, process_options_apart};

@@ -152,6 +152,18 @@ pub fn note_former_expressions(before: &Volume, after: &mut Volume) {
     }
 }
 
+/// Mounts keep an extra expression that is only left out of their volfile, and would put files where later mounts do not look for them.
+/// Facts: xlators/cluster/dht/src/dht-shared.c:313 (v10.3).
+pub fn end_extra_expression(before: &Volume, after: &mut Volume) {
+    if after.is_started() && has_extra_expression(before) && !after.options.contains(EXTRA_REGEX) {
+        after.options.set(EXTRA_REGEX, "none");
+    }
+}
+
+fn has_extra_expression(volume: &Volume) -> bool {
+    volume.options.value(EXTRA_REGEX).is_some_and(|it| it.trim_matches('"') != "none")
+}
+
 /// Whether the change gives some names another hash.
 pub fn changes_expressions(before: &Volume, after: &Volume) -> bool {
     expressions(before) != expressions(after)
@@ -170,7 +182,7 @@ pub fn is_needed_by_files(volume: &Volume, key: &str) -> bool {
     const CHANGELOG: &str = "changelog.changelog";
     const DELETED_PATHS: &str = "changelog.capture-del-path";
     let is_on = |key: &str| volume.options.is_on(key);
-    let has_regex = [EXTRA_REGEX, RSYNC_REGEX].iter().any(|it| volume.options.contains(it));
+    let has_regex = has_extra_expression(volume) || volume.options.contains(RSYNC_REGEX);
     let is_needed = match key {
         SHARDING | CTIME => with_stale_attributes(volume).any(|it| it == key),
         EXTRA_REGEX | RSYNC_REGEX | LAYOUT_ATTRIBUTE => may_be_spread(volume),

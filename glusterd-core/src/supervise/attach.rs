@@ -99,7 +99,9 @@ impl Supervisor {
         // Another daemon may have given the brick another process since.
         let is_elsewhere =
             self.host.process_of(&pid_file).await.is_some_and(|it| it.pid != running.pid);
-        if !running.is_multiplexing || is_elsewhere || self.has_open(&process, brick).await {
+        // This does not touch the disk, which may hang.
+        let is_open = self.host.holds_open(running.pid, brick.place()).await;
+        if !running.is_multiplexing || is_elsewhere || is_open {
             return Ok(());
         }
         let (supervisor, socket, own) = (self.clone(), running.socket.clone(), brick.clone());

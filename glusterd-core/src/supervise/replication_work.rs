@@ -149,6 +149,10 @@ impl Supervisor {
         }
         running.into_iter().for_each(|process| self.watch(process));
         self.write_state(local).await?;
+        // The note has the former state too. If another daemon went back to that, it would pass for unchanged.
+        if written.is_ok() && !view.is_from_files() {
+            self.note_session(local).await?;
+        }
         failed.map_or(written, Err)
     }
 

@@ -456,3 +456,41 @@ fn nfs_ganesha_gets_and_loses_exports_by_its_scripts() {
     let info = field.must(2, "volume info v");
     assert!(info.contains("ganesha.enable: off"), "{info}");
 }
+
+/// Gives a new session the commands `ours`, and `stocks` under stock's daemon, which leave it in `state`. Returns what the status says
+/// after the return, and whether a monitor runs.
+fn session_after_stock(ours: &[&str], stocks: &[&str], state: &str) -> (String, bool) {
+    let field = two_sites();
+    let node = field.node(1);
+    // Stock's daemon makes no session without the default settings that the sandbox spares it.
+    must(node, "umount /usr/lib/*/glusterfs/gsyncd");
+    field.must(1, "system:: execute gsec_create");
+    for verb in ["create push-pem"].iter().chain(ours) {
+        field.must(1, &format!("{SESSION} {verb}"));
+    }
+    node.end("TERM");
+    must(node, "/usr/sbin/glusterd --pid-file=/run/glusterd.pid");
+    for line in stocks.iter().map(|verb| format!("{SESSION} {verb}")) {
+        field.until(&line, SETTLE, |it| it.gluster(1, &line).exit == 0);
+    }
+    let file = "/var/lib/glusterd/geo-replication/gv_node2_sv/monitor.status";
+    node.until(state, SETTLE, |it| it.read(file).trim() == state);
+    node.end("TERM");
+    field.start(1);
+    field.must(1, "volume set gv user.mark 1");
+    let has_monitor = node.sh("pgrep -f '[g]syncd.py.*--monitor'").exit == 0;
+    (field.must(1, &format!("{SESSION} status")), has_monitor)
+}
+
+#[test]
+fn a_session_that_stock_has_started_again_goes_on() {
+    let (status, has_monitor) = session_after_stock(&["start", "stop"], &["start"], "Started");
+    assert!(has_monitor && !status.contains("Stopped"), "{status}");
+}
+
+#[test]
+fn a_session_that_stock_has_created_anew_does_not_start_by_itself() {
+    let anew = ["stop force", "delete", "create push-pem force"];
+    let (status, has_monitor) = session_after_stock(&["start"], &anew, "Created");
+    assert!(!has_monitor && status.contains("Created"), "{status}");
+}

@@ -877,11 +877,19 @@ fn a_started_volume_gets_no_address_family_that_its_hosts_lack() {
     let field = pool();
     field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v");
     field.must(1, "volume start v");
-    let said = field.gluster(2, "volume set v transport.address-family inet6");
-    assert!(is_served(&field, "v"), "{said:?}");
-    assert!(said.err.contains("node1 has no address of the family inet6"), "{said:?}");
-    field.add_inet6();
-    field.must(2, "volume set v transport.address-family inet6");
+    let is_refused = |words: &str| {
+        let said = field.gluster(2, "volume set v transport.address-family inet6");
+        assert!(is_served(&field, "v") && said.err.contains(words), "{said:?}");
+    };
+    is_refused("listen at IPv4 addresses");
+    field.node(2).end("TERM");
+    must(
+        field.node(2),
+        "sed -i '/^end-volume/i option transport.address-family inet6' /etc/glusterfs/glusterd.vol",
+    );
+    field.start(2);
+    field.until("it is back", SETTLE, |it| it.gluster(2, "volume set v user.mark 1").exit == 0);
+    is_refused("node1 has no address of the family inet6");
 }
 
 /// As after an upgrade from 10 with all nodes stopped. The first node starts its bricks from its files.
@@ -905,4 +913,39 @@ fn a_brick_that_starts_with_files_of_the_former_release_takes_options() {
     field.mount("v");
     field.must(2, "volume set v server.root-squash on");
     field.client.until("root is squashed", SETTLE, |it| it.sh("mktemp -p /mnt/m").exit != 0);
+}
+
+#[test]
+fn a_running_mount_gives_up_an_expression_for_hashing_that_is_reset() {
+    let field = pool();
+    field.must(1, "volume create v node{1,2,3}:/srv/b/v");
+    field.must(1, "volume set v cluster.extra-hash-regex '(.+)[.]part$'");
+    fill(&field, 1);
+    field.must(1, "volume reset v cluster.extra-hash-regex");
+    // The mount loads its volfile after the command has answered.
+    std::thread::sleep(std::time::Duration::from_secs(3));
+    must(
+        &field.client,
+        "mkdir /mnt/m/d && for n in $(seq 20); do echo $n > /mnt/m/d/$n.part; done; umount /mnt/m",
+    );
+    assert_eq!(in_new_mount(&field, "for n in $(seq 20); do cat d/$n.part; done | wc -l"), "20\n");
+}
+
+#[test]
+fn no_cache_priority_ends_a_running_mount() {
+    let field = pool();
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v");
+    field.must(1, "volume set v performance.io-cache on performance.quick-read off");
+    fill(&field, 1);
+    let set = "volume set v performance.cache-priority '*.jpg:1000'";
+    let said = field.gluster(1, set);
+    let use_files = "sleep 3; cd /mnt/m && for n in $(seq 20); do echo $n > $n.jpg && cat $n.jpg || exit 1; done";
+    must(&field.client, use_files);
+    assert!(said.err.contains("Switch performance.io-cache off"), "{said:?}");
+    for line in
+        ["volume set v performance.io-cache off", set, "volume set v performance.io-cache on"]
+    {
+        field.must(1, line);
+    }
+    must(&field.client, use_files);
 }

@@ -105,3 +105,19 @@ fn a_shared_process_that_lacks_an_unknown_signer_is_named() {
     finds(&sandbox, &[], 0);
     assert_eq!(signers(&sandbox), 2);
 }
+
+#[test]
+fn no_value_keeps_the_signer_from_starting() {
+    let machine = Sandbox::started(Kind::Ours);
+    machine.must("volume create v node1:/srv/b/v force");
+    machine.must("volume start v");
+    let said = ["expiry-time -1", "signer-threads 0"]
+        .map(|it| machine.gluster(&format!("volume set v features.{it}")));
+    machine.must("volume bitrot v enable");
+    machine.must("volume bitrot v signing-time 1");
+    assert_eq!(machine.sh("mount -t glusterfs node1:/v /mnt/m && echo x > /mnt/m/f").exit, 0);
+    machine.until("the file is signed", SETTLE, |it| {
+        it.sh("getfattr -n trusted.bit-rot.signature /srv/b/v/f").exit == 0
+    });
+    assert!(said.iter().all(|it| it.err.contains("expected a number from")), "{said:?}");
+}

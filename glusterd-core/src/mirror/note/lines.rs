@@ -6,6 +6,7 @@
 //! | `written=NAME ID VERSION DIGEST BEFORE` | its `info` |
 //! | `kept=NAME` | the service had an earlier state of the volume, or none: versions that are counted on from there say nothing |
 //! | `quota=NAME DIGEST BEFORE` | its list of directories with limits |
+//! | `task=NAME ID` | its last rebalance or removal of bricks |
 //! | `copy=NAME ID` | somebody's copy of the folder of a volume that was deleted since |
 //! | `options=VERSION DIGEST BEFORE` | the pool's options |
 //! | `snapshot=NAME` | likewise, of a snapshot |
@@ -39,6 +40,9 @@ impl Note {
             let FileState { id, version, digest } = state;
             let _ = writeln!(out, "written={name} {id} {version} {digest:016x} {before:016x}");
         }
+        for (name, id) in &self.tasks {
+            let _ = writeln!(out, "task={name} {id}");
+        }
         for (name, id) in &self.copies {
             let _ = writeln!(out, "copy={name} {id}");
         }
@@ -71,6 +75,7 @@ impl Note {
                 "volume" => note.own.extend(VolumeName::parse(value)),
                 "snapshot" => note.snapshots.extend(SnapshotName::parse(value)),
                 "snapshot-id" => note.snapshot_ids.extend(with_id(value, SnapshotName::parse)),
+                "task" => note.tasks.extend(with_id(value, VolumeName::parse)),
                 "copy" => note.copies.extend(with_id(value, VolumeName::parse)),
                 "quota" => note.quotas.extend(quota(value)),
                 "kept" => note.kept.extend(VolumeName::parse(value)),
