@@ -1,8 +1,9 @@
 //! Whether mounts would find a volume's bricks under another `transport.address-family`.
 //!
-//! A client looks for addresses of that family alone. Bricks and mounts that run go on, and the fault shows at the next mount.
+//! A client looks for addresses of that family alone, and a brick listens in the family that it was started with. Mounts that run go on, and
+//! the fault shows at the next one.
 //!
-//! Facts: libglusterfs/src/common-utils.c `gf_resolve_ip6` (v10.3).
+//! Facts: libglusterfs/src/common-utils.c `gf_resolve_ip6`, rpc/rpc-transport/socket/src/name.c (v10.3).
 
 use crate::model::Refusal;
 use crate::ops::{HostFacts, LocateHosts, PlanContext};
@@ -10,11 +11,9 @@ use crate::options::{FAMILY, OptionChange};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-const INET6: &str = "inet6";
-
 /// # Errors
-/// A started volume gets a family in which the daemon does not listen, or of which the host of one of its bricks has no address. A name that is not resolved refuses nothing.
-pub async fn refuse_family_without_addresses(
+/// A started volume gets a family in which one of its bricks may not be reached. A name that is not resolved refuses nothing.
+pub async fn refuse_unreachable_family(
     cx: &PlanContext<'_>,
     change: &OptionChange,
 ) -> Result<(), Refusal> {
@@ -22,27 +21,21 @@ pub async fn refuse_family_without_addresses(
         let is_new = |family: &&str| before.options.value(FAMILY) != Some(family);
         let family = after.options.value(FAMILY).filter(is_new);
         let Some(family) = family.filter(|_| after.is_started()) else { continue };
-        if family == INET6 && cx.node.address_family.as_deref() != Some(INET6) {
-            return Err(Refusal::staged(format!(
-                "glusterd and the bricks of {} listen at IPv4 addresses, so new mounts would reach none of them. Stop the volume, and \
-                 restart glusterd on all nodes with 'option {FAMILY} {INET6}' in glusterd.vol first",
-                after.name
-            )));
-        }
         let hosts = BTreeSet::from_iter(after.bricks.iter().map(|brick| brick.host.clone()));
         let found = cx.ask_here(LocateHosts { hosts: Vec::from_iter(hosts) }).await;
-        if let Some(host) = found.iter().flatten().find(|host| lacks_family(host, family)) {
+        if let Some(host) = found.iter().flatten().find(|host| is_unreachable(host, family)) {
             return Err(Refusal::staged(format!(
-                "{} has no address of the family {family}, so new mounts of {} would not reach its bricks. Give the name such an \
-                 address first",
-                host.name, after.name
+                "New mounts of {} may not reach its bricks on {} in the family {family}. Stop the volume first. Its hosts need addresses \
+                 of that family, and glusterd has to listen there ('option {FAMILY}' in glusterd.vol)",
+                after.name, host.name
             )));
         }
     }
     Ok(())
 }
 
-fn lacks_family(host: &HostFacts, family: &str) -> bool {
-    let mut addresses = host.addresses.iter().filter_map(|at| at.parse::<IpAddr>().ok()).peekable();
-    addresses.peek().is_some() && addresses.all(|at| at.is_ipv6() != (family == INET6))
+/// A brick that listens at IPv6 addresses takes IPv4 too. One whose host has no IPv4 address listens there already.
+fn is_unreachable(host: &HostFacts, family: &str) -> bool {
+    let has_inet = host.addresses.iter().any(|at| matches!(at.parse(), Ok(IpAddr::V4(_))));
+    !host.addresses.is_empty() && has_inet == (family == "inet6")
 }

@@ -52,6 +52,7 @@ mod replace_brick;
 mod replacement_marks;
 mod replication;
 mod replication_workers;
+mod reserve;
 mod reset;
 mod restarted;
 mod root_attributes;

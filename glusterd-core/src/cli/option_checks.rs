@@ -1,20 +1,21 @@
 //! The checks of a change of options, in the order in which they refuse. `volume set` and `volume reset` share them, and a further one goes here.
 
 use super::absent_daemons::names_of_away;
-use super::address_family::refuse_family_without_addresses;
+use super::address_family::refuse_unreachable_family;
 use super::brick_needs::{check_changed_needs, refuse_snapd_at_other_port};
 use super::brick_translators::refuse_other_translators;
 use super::compression::check_compression;
 use super::options_in_motion::refuse_options_in_motion;
 use super::rehashed_files::refuse_rehashed_files;
 use super::replication::refuse_unreadable_changelog;
+use super::reserve::refuse_lasting_fullness;
 use super::shards::check_shards;
 use super::shared_process::check_shared_processes;
 use super::stale_attributes::refuse_stale_attributes;
 use super::unhealed::check_former_bricks;
 use crate::model::{OP_VERSION_10, Refusal};
 use crate::ops::PlanContext;
-use crate::options::{OptionChange, refuse_higher_priority, refuse_unreachable_quorum};
+use crate::options::{OptionChange, refuse_crash, refuse_unreachable_quorum};
 
 /// Whether a change is compared with the files that volumes have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,11 +38,12 @@ pub async fn check_option_change(
     refuse_options_in_motion(cx.view, change)?;
     for (before, after) in change.before_and_after(&cx.view.volumes) {
         refuse_unreachable_quorum(before, after)?;
-        refuse_higher_priority(before, after)?;
+        refuse_crash(before, after)?;
     }
     refuse_unreadable_changelog(cx.view, change)?;
     refuse_snapd_at_other_port(cx.view, change)?;
-    refuse_family_without_addresses(cx, change).await?;
+    refuse_unreachable_family(cx, change).await?;
+    refuse_lasting_fullness(cx, change).await?;
     check_changed_needs(cx, change).await?;
     if file_checks == FileChecks::Made {
         check_shards(cx, change).await?;

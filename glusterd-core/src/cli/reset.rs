@@ -10,7 +10,7 @@ use super::replication::{keep_hearing, refuse_deafness};
 use super::set::{commit, lifts_quorum, pool, target};
 use crate::model::Refusal;
 use crate::ops::{Access, CommandHooks, Commit, Operation, PlanContext};
-use crate::options::{Graphs, OptionChange, ResetRequest, Target, end_extra_expression, reset};
+use crate::options::{Graphs, OptionChange, ResetRequest, Target, end_kept_values, reset};
 use crate::rpc::Dict;
 use async_trait::async_trait;
 
@@ -61,7 +61,7 @@ impl Operation for ResetVolume {
             refuse_deafness(cx.view.options(), volume, named.as_slice())?;
             for after in &mut reset.change.volumes {
                 keep_hearing(volume, after);
-                end_extra_expression(volume, after);
+                end_kept_values(volume, after);
             }
         }
         common::put_id(cx.view, &self.volume, reply);

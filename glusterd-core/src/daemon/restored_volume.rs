@@ -5,7 +5,7 @@
 
 use super::reconcile::taken_volume;
 use crate::model::{OptionList, ReplicationSession, ReplicationState, Volume, VolumeName};
-use crate::options::{is_bound_to_data, is_needed_by_files, is_of_protection};
+use crate::options::{is_bound_to_data, is_needed_by_files, is_of_protection, may_crash};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -53,6 +53,7 @@ impl RestoredVolumes {
                 || is_bound_to_data(key)
                 || is_of_protection(&known.options, key)
                 || is_needed_by_files(known, key)
+                || may_crash(known, saved, key)
         };
         let (options, found) =
             merged_options(known.name.as_str(), &known.options, &saved.options, stays);

@@ -5,7 +5,6 @@
 
 mod address;
 mod apply;
-mod cache_priority;
 mod client_quorum;
 mod conversions;
 mod creation;
@@ -29,6 +28,7 @@ mod pool_keys;
 mod protection;
 mod reset;
 mod rule;
+mod running;
 mod set;
 mod starting;
 mod sweep;
@@ -39,7 +39,6 @@ mod value;
 
 pub use address::{admits, admits_to_directory, directory_host_names, host_names};
 pub use apply::{OptionChange, apply_set, switch_ganesha};
-pub use cache_priority::refuse_higher_priority;
 pub use client_quorum::{has_client_quorum, refuse_unreachable_quorum, takes_writes};
 pub use conversions::check_conversion;
 pub use creation::{refresh_op_versions, set_client_threads, set_creation_defaults};
@@ -51,7 +50,7 @@ pub use help::{help_text, help_xml};
 pub use map::OptionMap;
 pub use node::{TranslatorNode, check_nodes};
 pub use of_data::{
-    COMPRESSION, changes_expressions, end_extra_expression, is_bound_to_data, is_needed_by_files,
+    COMPRESSION, changes_expressions, is_bound_to_data, is_needed_by_files,
     note_former_expressions, rehashed_names, renamed_attribute, with_stale_attributes,
 };
 pub use of_process::{is_apart, process_options_apart};
@@ -61,6 +60,7 @@ pub use pattern::fits as fits_pattern;
 pub use pool_keys::MAX_OP_VERSION;
 pub use protection::{is_of_protection, keep_protection, lacking_protection};
 pub use reset::{FAMILY, GRANULAR, ResetChange, ResetRequest, reset};
+pub use running::{end_kept_values, may_crash, refuse_crash};
 pub use set::{Graphs, Needs, PoolOptions, Set, Target, stage_set};
 pub use starting::{start_faults, unfit_choices};
 #[cfg(test)]

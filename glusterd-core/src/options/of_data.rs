@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 /// The option with which mounts and bricks compress what they send each other.
 pub const COMPRESSION: &str = "network.compression";
 const CTIME: &str = "features.ctime";
-const EXTRA_REGEX: &str = "cluster.extra-hash-regex";
+pub(super) const EXTRA_REGEX: &str = "cluster.extra-hash-regex";
+pub(super) const IO_URING: &str = "storage.linux-io_uring";
 const RSYNC_REGEX: &str = "cluster.rsync-hash-regex";
 const LAYOUT_ATTRIBUTE: &str = "cluster.dht-xattr-name";
 const LOOKUP_OPTIMIZE: &str = "cluster.lookup-optimize";
@@ -152,18 +153,6 @@ pub fn note_former_expressions(before: &Volume, after: &mut Volume) {
     }
 }
 
-/// Mounts keep an extra expression that is only left out of their volfile, and would put files where later mounts do not look for them.
-/// Facts: xlators/cluster/dht/src/dht-shared.c:313 (v10.3).
-pub fn end_extra_expression(before: &Volume, after: &mut Volume) {
-    if after.is_started() && has_extra_expression(before) && !after.options.contains(EXTRA_REGEX) {
-        after.options.set(EXTRA_REGEX, "none");
-    }
-}
-
-fn has_extra_expression(volume: &Volume) -> bool {
-    volume.options.value(EXTRA_REGEX).is_some_and(|it| it.trim_matches('"') != "none")
-}
-
 /// Whether the change gives some names another hash.
 pub fn changes_expressions(before: &Volume, after: &Volume) -> bool {
     expressions(before) != expressions(after)
@@ -182,7 +171,8 @@ pub fn is_needed_by_files(volume: &Volume, key: &str) -> bool {
     const CHANGELOG: &str = "changelog.changelog";
     const DELETED_PATHS: &str = "changelog.capture-del-path";
     let is_on = |key: &str| volume.options.is_on(key);
-    let has_regex = has_extra_expression(volume) || volume.options.contains(RSYNC_REGEX);
+    let has_regex = volume.options.contains(RSYNC_REGEX)
+        || volume.options.value(EXTRA_REGEX).is_some_and(|it| it != "none");
     let is_needed = match key {
         SHARDING | CTIME => with_stale_attributes(volume).any(|it| it == key),
         EXTRA_REGEX | RSYNC_REGEX | LAYOUT_ATTRIBUTE => may_be_spread(volume),
@@ -203,7 +193,7 @@ pub fn is_needed_by_files(volume: &Volume, key: &str) -> bool {
         | "features.auto-commit-period" => {
             is_on("features.worm") || is_on("features.worm-file-level")
         }
-        COMPRESSION => is_on(key) && volume.is_started(),
+        COMPRESSION | IO_URING => is_on(key) && volume.is_started(),
         _ => {
             is_on("features.cloudsync")
                 && ["features.cloudsync", "features.s3plugin-"].iter().any(|it| key.starts_with(it))

@@ -634,6 +634,19 @@ mod tests {
         assert!(served.text.starts_with(b"volume v1-posix\n"));
     }
 
+    /// They say the op-version of 10. One that was attached has read the file, and takes no other translators.
+    #[tokio::test]
+    async fn the_bricks_of_11_0_get_the_file() {
+        let (mut source, _) = source(&[]).await;
+        let release = Release { major: 11, minor: 0, has_nfs_server: false };
+        let view = Arc::new(View { release, ..View::clone(&(source.view)()) });
+        let file = volgen::file_name(view.volumes.values().next().unwrap(), volgen::Spec::Brick(0));
+        source.view = Arc::new(move || view.clone());
+        source.host.write(&format!("/var/lib/glusterd/vols/v1/{file}"), b"of 11").await.unwrap();
+        let served = source.spec(file.trim_end_matches(".vol"), &socket(), OP_VERSION_10).await;
+        assert_eq!(served.unwrap().text, b"of 11");
+    }
+
     #[tokio::test]
     async fn a_volfile_that_cannot_be_read_is_made_anew() {
         let (source, _) = source(&[]).await;

@@ -83,3 +83,24 @@ impl Store {
         });
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::Pool;
+    use crate::supervise::sample::{self, OTHER};
+    use coord_api::mem::Mem;
+
+    /// Otherwise its session, when that returns, would end the bricks that the count has started.
+    #[tokio::test]
+    async fn a_member_that_a_count_has_reached_is_not_cut_off() {
+        let view = sample::with_other(sample::view(vec![]));
+        let store = Store::open(Mem::new().connect("a"), Pool(uuid::Uuid::nil()), view);
+        store.set_cut_off(&[OTHER].into());
+        store.count(ReachablePeers::default());
+        assert_eq!(store.cut_off(), [OTHER].into());
+        store.count(ReachablePeers { up: [OTHER].into(), ..ReachablePeers::default() });
+        store.forget_reachable_peers();
+        assert_eq!(store.cut_off(), [].into());
+    }
+}

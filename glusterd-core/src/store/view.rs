@@ -193,12 +193,13 @@ impl View {
 
     /// The same, were these members up.
     pub fn is_server_quorum(&self, up: &BTreeSet<NodeId>) -> bool {
-        up.iter().filter(|node| self.has_vote(**node)).count() >= self.server_quorum()
+        up.iter().filter(|node| self.has_vote(**node, up)).count() >= self.server_quorum_with(up)
     }
 
     /// Server quorum does not wait for a member that stock's daemon did not count, while it is away and has no bricks.
-    fn has_vote(&self, node: NodeId) -> bool {
-        let is_up = self.alive.contains(&node) || self.reached.contains(&node);
+    fn has_vote(&self, node: NodeId, up: &BTreeSet<NodeId>) -> bool {
+        let is_up =
+            self.alive.contains(&node) || self.reached.contains(&node) && up.contains(&node);
         node == self.me || is_up || self.is_awaited(node)
     }
 
@@ -210,7 +211,11 @@ impl View {
 
     /// How many members have to be up for server quorum.
     pub fn server_quorum(&self) -> usize {
-        let members = self.others().filter(|it| self.has_vote(it.id)).count() + 1;
+        self.server_quorum_with(&self.up())
+    }
+
+    fn server_quorum_with(&self, up: &BTreeSet<NodeId>) -> usize {
+        let members = self.others().filter(|it| self.has_vote(it.id, up)).count() + 1;
         let ratio = self.global.options.value("cluster.server-quorum-ratio");
         let percent = ratio.and_then(|text| text.trim_end_matches('%').trim().parse::<f64>().ok());
         match percent {
@@ -277,6 +282,19 @@ mod tests {
         check(&[(me, "/link"), (other, "/b")], None, None);
         check(&[(me, "/b")], Some(&brick), None);
         check(&[(other, "/a/b"), (me, "/a"), (other, "/a")], None, Some(2));
+    }
+
+    /// It may run stock's daemon still, and be the third of three for the others.
+    #[test]
+    fn a_member_without_a_vote_counts_while_it_is_reached() {
+        let mut view = sample::with_other(sample::view(vec![]));
+        let third = Peer { id: NodeId::fresh(), hostnames: vec![], state: PeerState::Befriended };
+        Arc::make_mut(&mut view.global).without_vote.insert(third.id);
+        Arc::make_mut(&mut view.peers).insert(third.id, third.clone());
+        view.alive = [sample::ME].into();
+        assert!(!view.has_server_quorum());
+        view.reached = [third.id].into();
+        assert!(view.has_server_quorum() && !view.is_server_quorum(&view.alive));
     }
 
     #[test]

@@ -468,6 +468,10 @@ fn session_after_stock(ours: &[&str], stocks: &[&str], state: &str) -> (String, 
     for verb in ["create push-pem"].iter().chain(ours) {
         field.must(1, &format!("{SESSION} {verb}"));
     }
+    // A monitor ends if it finds no daemon before it has started its workers.
+    if ours.last() == Some(&"start") {
+        node.until("a worker runs", SETTLE, |it| it.sh("pgrep -f '[g]syncd.py worker'").exit == 0);
+    }
     node.end("TERM");
     must(node, "/usr/sbin/glusterd --pid-file=/run/glusterd.pid");
     for line in stocks.iter().map(|verb| format!("{SESSION} {verb}")) {

@@ -873,23 +873,20 @@ fn a_new_mount_has_the_time_limits_that_were_set_with_a_unit() {
 }
 
 #[test]
-fn a_started_volume_gets_no_address_family_that_its_hosts_lack() {
+fn a_started_volume_gets_no_address_family_in_which_it_is_not_reached() {
     let field = pool();
     field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v");
     field.must(1, "volume start v");
-    let is_refused = |words: &str| {
+    let is_refused = || {
         let said = field.gluster(2, "volume set v transport.address-family inet6");
-        assert!(is_served(&field, "v") && said.err.contains(words), "{said:?}");
+        assert!(
+            is_served(&field, "v") && said.err.contains("may not reach its bricks"),
+            "{said:?}"
+        );
     };
-    is_refused("listen at IPv4 addresses");
-    field.node(2).end("TERM");
-    must(
-        field.node(2),
-        "sed -i '/^end-volume/i option transport.address-family inet6' /etc/glusterfs/glusterd.vol",
-    );
-    field.start(2);
-    field.until("it is back", SETTLE, |it| it.gluster(2, "volume set v user.mark 1").exit == 0);
-    is_refused("node1 has no address of the family inet6");
+    is_refused();
+    field.add_inet6();
+    is_refused();
 }
 
 /// As after an upgrade from 10 with all nodes stopped. The first node starts its bricks from its files.
@@ -948,4 +945,39 @@ fn no_cache_priority_ends_a_running_mount() {
         field.must(1, line);
     }
     must(&field.client, use_files);
+}
+
+#[test]
+fn a_full_brick_is_not_closed_for_good_by_giving_up_its_reserve() {
+    let machine = Sandbox::started(Kind::Ours);
+    must(
+        &machine,
+        "mkdir -p /srv/b && mount -t tmpfs -o size=100M none /srv/b && fallocate -l 60M /srv/b/other",
+    );
+    machine.must("volume create v node1:/srv/b/v force");
+    machine.must("volume start v");
+    must(&machine, "mount -t glusterfs node1:/v /mnt/m");
+    let takes_files = |it: &Sandbox| it.sh("mktemp -p /mnt/m").exit == 0;
+    machine.must("volume set v storage.reserve 50");
+    machine.until("the brick is full", SETTLE, |it| !takes_files(it));
+    let said = machine.gluster("volume set v storage.reserve 0");
+    if said.exit != 0 {
+        machine.must("volume set v storage.reserve 1KB");
+    }
+    machine.until("the brick takes files", SETTLE, takes_files);
+    assert!(said.err.contains("storage.reserve 1KB"), "{said:?}");
+    machine.must("volume set v storage.reserve 0");
+}
+
+#[test]
+fn the_trash_takes_the_files_of_a_folder_whose_exception_is_reset() {
+    let machine = Sandbox::started(Kind::Ours);
+    machine.must("volume create v node1:/srv/b/v force");
+    machine.must("volume set v features.trash on features.trash-eliminate-path /d");
+    machine.must("volume start v");
+    must(&machine, "mount -t glusterfs node1:/v /mnt/m && mkdir /mnt/m/d");
+    machine.must("volume reset v features.trash-eliminate-path");
+    machine.until("a file is in the trash", SETTLE, |it| {
+        it.sh("echo x > /mnt/m/d/f && rm /mnt/m/d/f && ls /srv/b/v/.trashcan/d/f*").exit == 0
+    });
 }
