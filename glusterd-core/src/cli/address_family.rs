@@ -34,8 +34,16 @@ pub async fn refuse_unreachable_family(
     Ok(())
 }
 
-/// A brick that listens at IPv6 addresses takes IPv4 too. One whose host has no IPv4 address listens there already.
+/// A brick that listens at IPv6 addresses takes IPv4 too. One whose host has no IPv4 address listens there already. Debian gives a
+/// machine's own name an address of the loopback, which says nothing.
 fn is_unreachable(host: &HostFacts, family: &str) -> bool {
-    let has_inet = host.addresses.iter().any(|at| matches!(at.parse(), Ok(IpAddr::V4(_))));
-    !host.addresses.is_empty() && has_inet == (family == "inet6")
+    let has_inet = host
+        .addresses
+        .iter()
+        .any(|at| matches!(at.parse(), Ok(IpAddr::V4(at)) if !at.is_loopback()));
+    let has_inet6 = host.addresses.iter().any(|at| matches!(at.parse(), Ok(IpAddr::V6(_))));
+    match family {
+        "inet6" => has_inet,
+        _ => has_inet6 && !has_inet,
+    }
 }

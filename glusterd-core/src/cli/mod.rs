@@ -52,7 +52,6 @@ mod replace_brick;
 mod replacement_marks;
 mod replication;
 mod replication_workers;
-mod reserve;
 mod reset;
 mod restarted;
 mod root_attributes;

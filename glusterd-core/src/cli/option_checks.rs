@@ -8,7 +8,6 @@ use super::compression::check_compression;
 use super::options_in_motion::refuse_options_in_motion;
 use super::rehashed_files::refuse_rehashed_files;
 use super::replication::refuse_unreadable_changelog;
-use super::reserve::refuse_lasting_fullness;
 use super::shards::check_shards;
 use super::shared_process::check_shared_processes;
 use super::stale_attributes::refuse_stale_attributes;
@@ -43,7 +42,6 @@ pub async fn check_option_change(
     refuse_unreadable_changelog(cx.view, change)?;
     refuse_snapd_at_other_port(cx.view, change)?;
     refuse_unreachable_family(cx, change).await?;
-    refuse_lasting_fullness(cx, change).await?;
     check_changed_needs(cx, change).await?;
     if file_checks == FileChecks::Made {
         check_shards(cx, change).await?;

@@ -5,7 +5,9 @@
 
 use super::reconcile::taken_volume;
 use crate::model::{OptionList, ReplicationSession, ReplicationState, Volume, VolumeName};
-use crate::options::{is_bound_to_data, is_needed_by_files, is_of_protection, may_crash};
+use crate::options::{
+    end_kept_values, is_bound_to_data, is_needed_by_files, is_of_protection, may_crash,
+};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -58,6 +60,7 @@ impl RestoredVolumes {
         let (options, found) =
             merged_options(known.name.as_str(), &known.options, &saved.options, stays);
         volume.options = options;
+        end_kept_values(known, &mut volume);
         self.options.extend(found);
         // Limits and sessions change without a new version, so the node may have missed what the backup has.
         if known.version == saved.version {

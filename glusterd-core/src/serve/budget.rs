@@ -7,7 +7,7 @@
 //! charge at a time out of a reserve.
 
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 /// The purse counts in these.
 const UNIT_BYTES: usize = 1 << 10;
@@ -32,8 +32,8 @@ pub struct Budget {
     /// Bytes that are not charged.
     free: usize,
     reserve: Option<Reserve>,
-    /// Everybody in [`Budget::wait`] holds a clone of the inner one.
-    waiters: Arc<Arc<()>>,
+    /// Everybody in [`Budget::wait`] holds a receiver.
+    waiters: watch::Sender<()>,
 }
 
 #[derive(Debug, Clone)]
@@ -60,7 +60,7 @@ impl Budget {
             total,
             free,
             reserve: None,
-            waiters: Arc::default(),
+            waiters: watch::Sender::default(),
         }
     }
 
@@ -104,7 +104,7 @@ impl Budget {
 
     /// Waits for `bytes`; more than there is in all counts as all there is.
     pub async fn wait(&self, bytes: usize) -> Charge {
-        let _waiter = Arc::clone(&*self.waiters);
+        let _waiter = self.waiters.subscribe();
         let reserved = async {
             let reserve = self.reserve.as_ref().filter(|_| bytes <= RESERVED_BYTES_MAX)?;
             let turn = reserve.turn.clone().acquire_owned().await.ok();
@@ -119,7 +119,7 @@ impl Budget {
 
     /// Whether somebody waits for bytes of this part.
     pub fn has_waiters(&self) -> bool {
-        Arc::strong_count(&*self.waiters) > 1
+        self.waiters.receiver_count() > 0
     }
 
     async fn take(&self, bytes: usize) -> Charge {

@@ -10,7 +10,7 @@ use super::graph::Graph;
 use super::spec::Wire;
 use super::{Facts, VolgenError};
 use crate::model::{Credentials, OptionList, Volume, boolean};
-use crate::options::number::seconds;
+use crate::options::number::{PercentOrSize, percent_or_size, seconds};
 use crate::options::{Opt, OptionMap, TranslatorNode};
 
 /// One graph under construction: the volume as stored, and the options that hold in this graph.
@@ -83,6 +83,13 @@ pub(super) fn plain(graph: &mut Graph, build: &Build<'_>) {
 /// The translators' bound of `tcp-window-size`.
 const WINDOW_BYTES_MAX: u64 = 1 << 20;
 
+/// In bytes: less than a usual block of a disk.
+const RESERVE_MIN: &str = "1024";
+
+fn is_zero(value: &str) -> bool {
+    matches!(percent_or_size(value), Some(PercentOrSize::Percent(0.0) | PercentOrSize::Size(0.0)))
+}
+
 /// Writes one option onto all nodes of a type.
 ///
 /// Some options would keep a process from starting, or be misread, if they were written as they are
@@ -107,6 +114,8 @@ pub(super) fn write(graph: &mut Graph, build: &Build<'_>, kind: &str, option: &s
                 let plain = seconds(value).map(|seconds| seconds.to_string());
                 node.set(option, plain.as_deref().unwrap_or(value));
             }
+            // With 0 a running brick stops looking at its disk, and stays full if it was (posix-common.c:429, v10.3).
+            "reserve" if is_zero(value) => node.set(option, RESERVE_MIN),
             _ if strangers.contains(&at) => {}
             _ => node.set(option, value),
         }

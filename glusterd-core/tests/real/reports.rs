@@ -960,13 +960,8 @@ fn a_full_brick_is_not_closed_for_good_by_giving_up_its_reserve() {
     let takes_files = |it: &Sandbox| it.sh("mktemp -p /mnt/m").exit == 0;
     machine.must("volume set v storage.reserve 50");
     machine.until("the brick is full", SETTLE, |it| !takes_files(it));
-    let said = machine.gluster("volume set v storage.reserve 0");
-    if said.exit != 0 {
-        machine.must("volume set v storage.reserve 1KB");
-    }
-    machine.until("the brick takes files", SETTLE, takes_files);
-    assert!(said.err.contains("storage.reserve 1KB"), "{said:?}");
     machine.must("volume set v storage.reserve 0");
+    machine.until("the brick takes files", SETTLE, takes_files);
 }
 
 #[test]

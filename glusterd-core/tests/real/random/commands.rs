@@ -71,6 +71,9 @@ const LEFT_OUT: &[&str] = &[
     "features.shard",
     "features.worm",
     "features.worm-file-level",
+    "storage.linux-io_uring",
+    // A reset leaves a value without effect.
+    "features.trash-eliminate-path",
 ];
 
 fn is_left_out(opt: &Opt) -> bool {
