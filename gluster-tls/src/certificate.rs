@@ -1,8 +1,8 @@
-//! What `webpki` does not tell of a certificate: when it is valid; and everything of one of version 1.
+//! What `webpki` does not tell of a certificate: when it is valid; and the chain of one that it does not take as an end.
 //!
 //! `openssl x509 -req -CA` without a file of extensions makes certificates of version 1 up to OpenSSL
 //! 3.1. They have no extensions, so nothing but the signature, the names and the dates can be
-//! checked. `x509-parser` reads them, `webpki` and the provider verify signatures.
+//! checked. `openssl req -x509 -CA` makes ones that say that they are authorities. `x509-parser` reads both, `webpki` and the provider verify signatures.
 //!
 //! Source: RFC 5280 sections 4.1 and 6.1.
 
@@ -10,10 +10,14 @@ use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::{CertificateError, Error, PeerMisbehaved};
 use rustls::{DigitallySignedStruct, crypto::WebPkiSupportedAlgorithms};
 use webpki::RawPublicKeyEntity;
+use x509_parser::asn1_rs::{Any, Class, Tag};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::ParsedExtension;
 use x509_parser::prelude::FromDer;
 use x509_parser::x509::X509Version;
+
+/// Of the certificates that a peer sends beside its own, as in `webpki`.
+const BETWEEN_MAX: usize = 6;
 
 /// # Errors
 /// `BadEncoding`: it is no certificate.
@@ -43,30 +47,132 @@ pub fn check_dates(certificate: &X509Certificate<'_>, now: UnixTime) -> Result<(
     Ok(())
 }
 
-/// Checks that one of `authorities` has signed a certificate of version 1.
-///
-/// # Errors
-/// `UnknownIssuer`: none has; those of its dates.
-pub fn check_issuer(
-    certificate: &X509Certificate<'_>,
-    authorities: &[CertificateDer<'_>],
+/// Whether `webpki` refuses it at the end of a chain, and OpenSSL does not: it is of version 1, or says that it is an authority.
+pub fn is_unusual_end(certificate: &X509Certificate<'_>) -> bool {
+    certificate.version() == X509Version::V1
+        || certificate.basic_constraints().ok().flatten().is_some_and(|it| it.value.ca)
+}
+
+/// The certificates that may lead from an unusual end to an authority.
+pub struct Chain<'a> {
+    /// As the peer has sent them.
+    pub between: &'a [CertificateDer<'a>],
+    /// Those of the bundle that may sign now.
+    pub authorities: &'a [CertificateDer<'a>],
+    /// How many of `between` may be used.
+    pub depth: usize,
+}
+
+impl Chain<'_> {
+    /// Of several certificates that fit, the first one is followed, so that a peer cannot make the search long.
+    ///
+    /// # Errors
+    /// `UnknownIssuer`: no chain leads to an authority; those of the end's dates.
+    pub fn check(
+        &self,
+        end: &X509Certificate<'_>,
+        algorithms: &WebPkiSupportedAlgorithms,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        check_dates(end, now)?;
+        if !is_for_tls(end) {
+            return Err(CertificateError::InvalidPurpose.into());
+        }
+        let authorities = Vec::from_iter(self.authorities.iter().filter_map(|der| read(der).ok()));
+        let between = self.between.iter().take(BETWEEN_MAX).filter_map(|der| read(der).ok());
+        let between = Vec::from_iter(
+            between.filter(|it| may_stand_between(it, now) && is_for_tls(it) && is_understood(it)),
+        );
+        let mut last = end;
+        for below in 0..=self.depth.min(between.len()) {
+            let fits = |signer: &&X509Certificate<'_>| {
+                allows(signer, last, below) && has_signed(signer, last, algorithms)
+            };
+            if authorities.iter().any(|it| fits(&it)) {
+                return Ok(());
+            }
+            let Some(next) = between.iter().find(fits) else { break };
+            last = next;
+        }
+        Err(CertificateError::UnknownIssuer.into())
+    }
+}
+
+/// The valid authorities of the `bundle` that lead from `own` towards its root, without that.
+pub fn issuers_below_root(
+    own: &CertificateDer<'_>,
+    bundle: &[CertificateDer<'static>],
     algorithms: &WebPkiSupportedAlgorithms,
     now: UnixTime,
-) -> Result<(), Error> {
-    check_dates(certificate, now)?;
-    let signed = certificate.tbs_certificate.as_ref();
-    for authority in authorities.iter().filter_map(|der| read(der).ok()) {
-        if authority.subject().as_raw() != certificate.issuer().as_raw() {
-            continue;
+) -> Vec<CertificateDer<'static>> {
+    let issuer = |signed: &CertificateDer<'_>| {
+        let signed = read(signed).ok()?;
+        let fits = |signer: X509Certificate<'_>| {
+            signer.subject().as_raw() != signer.issuer().as_raw()
+                && may_stand_between(&signer, now)
+                && has_signed(&signer, &signed, algorithms)
+        };
+        bundle.iter().find(|it| read(it).is_ok_and(fits)).cloned()
+    };
+    std::iter::successors(issuer(own), |last| issuer(last)).take(BETWEEN_MAX).collect()
+}
+
+/// `openssl x509 -trustout` puts a sequence of settings behind the certificate. `None`: they reject it for some use.
+///
+/// Source: `X509_CERT_AUX` in OpenSSL's manual of `d2i_X509_AUX`; the uses that are rejected are its field `[0]`.
+pub fn without_trust_settings(der: CertificateDer<'static>) -> Option<CertificateDer<'static>> {
+    let Ok((settings, _)) = Any::from_der(&der) else { return Some(der) };
+    let mut fields = Any::from_der(settings).map(|(_, all)| all.data).unwrap_or_default();
+    while let Ok((rest, field)) = Any::from_der(fields) {
+        if field.class() == Class::ContextSpecific && field.tag() == Tag(0) {
+            return None;
         }
-        let verified = algorithms.all.iter().any(|algorithm| {
-            verify(&authority, *algorithm, signed, &certificate.signature_value.data).is_ok()
-        });
-        if verified {
-            return Ok(());
-        }
+        fields = rest;
     }
-    Err(CertificateError::UnknownIssuer.into())
+    Some(der[..der.len() - settings.len()].to_vec().into())
+}
+
+/// An authority outside of the bundle has to say so in the standard way.
+fn may_stand_between(certificate: &X509Certificate<'_>, now: UnixTime) -> bool {
+    certificate.basic_constraints().ok().flatten().is_some_and(|it| it.value.ca)
+        && is_authority(certificate)
+        && check_dates(certificate, now).is_ok()
+}
+
+/// Whether it is made for either end of a connection, or for any purpose.
+fn is_for_tls(certificate: &X509Certificate<'_>) -> bool {
+    let usage = certificate.extended_key_usage();
+    usage.is_ok_and(|it| {
+        it.is_none_or(|it| it.value.server_auth || it.value.client_auth || it.value.any)
+    })
+}
+
+/// Whether it limits nothing that [`Chain::check`] does not look at.
+fn is_understood(certificate: &X509Certificate<'_>) -> bool {
+    use ParsedExtension::{BasicConstraints, ExtendedKeyUsage, KeyUsage, NameConstraints};
+    certificate.extensions().iter().all(|it| match it.parsed_extension() {
+        BasicConstraints(_) | ExtendedKeyUsage(_) | KeyUsage(_) | NameConstraints(_) => true,
+        _ => !it.critical,
+    })
+}
+
+/// Whether the limits of `signer` allow `signed`, below which are so many authorities, itself included. Limits of names are not
+/// compared here, so they allow only what has no extensions.
+fn allows(signer: &X509Certificate<'_>, signed: &X509Certificate<'_>, below: usize) -> bool {
+    let length =
+        signer.basic_constraints().ok().flatten().and_then(|it| it.value.path_len_constraint);
+    length.is_none_or(|most| usize::try_from(most).is_ok_and(|most| below <= most))
+        && (signed.version() == X509Version::V1 || matches!(signer.name_constraints(), Ok(None)))
+}
+
+fn has_signed(
+    signer: &X509Certificate<'_>,
+    signed: &X509Certificate<'_>,
+    algorithms: &WebPkiSupportedAlgorithms,
+) -> bool {
+    let (text, signature) = (signed.tbs_certificate.as_ref(), &signed.signature_value.data);
+    signer.subject().as_raw() == signed.issuer().as_raw()
+        && algorithms.all.iter().any(|it| verify(signer, *it, text, signature).is_ok())
 }
 
 /// Whether it may sign others. Of version 1, only a certificate that names itself as its issuer may.

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use revoked::Revoked;
 use rustls::DEFAULT_VERSIONS;
 use rustls::pki_types::pem::{self, PemObject};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::sign::CertifiedKey;
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -33,8 +33,10 @@ pub use web::{WebTls, valid_until};
 
 /// Whether management is encrypted is whether this file is there, whatever the working directory.
 pub const SWITCH: &str = "/var/lib/glusterd/secure-access";
-/// Certificates above the one that is shown, unless the switch's file says otherwise.
+/// Certificates between the one that is shown and its authority, as OpenSSL counts, unless the switch's file says otherwise.
 const DEPTH: usize = 1;
+/// What else OpenSSL takes for a certificate in PEM.
+const OTHER_LABELS: [&str; 2] = [" TRUSTED CERTIFICATE-----", " X509 CERTIFICATE-----"];
 /// Longer is none of ours.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
@@ -102,7 +104,17 @@ impl CertificateFiles {
 
     fn load(&self, depth: usize) -> Result<(Arc<Trust>, Arc<CertifiedKey>), TlsError> {
         let CertificateFiles { certificate, key, bundle, revoked } = self;
-        let (chain, trusted) = (certificates(certificate)?, certificates(bundle)?);
+        let (mut chain, trusted) = (certificates(certificate)?, certificates(bundle)?);
+        // OpenSSL does so too, and sites rely on it unknowingly where other machines have the root alone.
+        if let [own] = &chain[..] {
+            let algorithms = &PROVIDER.signature_verification_algorithms;
+            chain.extend(certificate::issuers_below_root(
+                own,
+                &trusted,
+                algorithms,
+                UnixTime::now(),
+            ));
+        }
         let secret = PrivateKeyDer::from_pem_slice(&read(key)?)
             .map_err(|error| unusable(key, text(&error)))?;
         let revoked = revoked.as_deref().map(Revoked::load).transpose()?.unwrap_or_default();
@@ -154,6 +166,17 @@ impl Tls {
         let stamps = stamps([&listening, &dialing]);
         let current = Arc::new(Mutex::new((TlsEnds::load(&listening, &dialing, depth)?, stamps)));
         Ok(Tls { listening: listening.into(), dialing: dialing.into(), depth, current })
+    }
+
+    /// # Errors
+    /// This end would refuse the certificate that the node's own bricks and mounts show; the text says why.
+    pub fn check_own_certificate(&self) -> Result<(), TlsError> {
+        let (trust, _) = self.listening.load(self.depth)?;
+        let path = &self.dialing.certificate;
+        let chain = certificates(path)?;
+        let (own, between) = chain.split_first().expect("an empty file is an error");
+        let checked = trust.check(own, between, UnixTime::now());
+        checked.map_err(|error| unusable(path, error.to_string()))
     }
 
     fn ends(&self) -> TlsEnds {
@@ -242,20 +265,24 @@ fn own_certificate(
     }
 }
 
-/// `option transport.socket.ssl-cert-depth N`.
+/// `option transport.socket.ssl-cert-depth N`. The first line counts, and stock takes 0 for its default (libglusterfs/src/graph.c:119, v10.3).
 fn depth_in(text: &str) -> Option<usize> {
-    let words = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
+    let mut words = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
     words
-        .filter_map(|words| match words.as_slice() {
-            ["option", "transport.socket.ssl-cert-depth", depth] => depth.parse().ok(),
+        .find_map(|words| match words.as_slice() {
+            ["option", "transport.socket.ssl-cert-depth", depth, ..] => depth.parse().ok(),
             _ => None,
         })
-        .next_back()
+        .filter(|depth| *depth > 0)
 }
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let bytes = read(path)?;
-    let found: Result<Vec<_>, pem::Error> = CertificateDer::pem_slice_iter(&bytes).collect();
+    let text_with_labels = String::from_utf8_lossy(&read(path)?).into_owned();
+    let plain =
+        OTHER_LABELS.iter().fold(text_with_labels, |all, it| all.replace(it, " CERTIFICATE-----"));
+    let found = CertificateDer::pem_slice_iter(plain.as_bytes());
+    let found: Result<Vec<_>, pem::Error> =
+        found.filter_map(|it| it.map(certificate::without_trust_settings).transpose()).collect();
     match found {
         Ok(found) if found.is_empty() => {
             Err(unusable(path, "there is no certificate in it".into()))
@@ -265,12 +292,13 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     }
 }
 
+/// Without the byte order marks of files that were saved on Windows, which OpenSSL passes over.
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
     let failed = |source| TlsError::Unreadable { path: path.to_owned(), source };
     let file = std::fs::File::open(path).map_err(failed)?;
     let mut bytes = Vec::new();
     io::Read::read_to_end(&mut io::Read::take(file, FILE_BYTES_MAX), &mut bytes).map_err(failed)?;
-    Ok(bytes)
+    Ok(String::from_utf8_lossy(&bytes).replace('\u{feff}', "").into_bytes())
 }
 
 fn text(error: &pem::Error) -> String {

@@ -190,6 +190,96 @@ async fn an_authority_and_its_certificates() {
     meet(&a.load(), &below.load()).await.unwrap_err();
 }
 
+/// Each kind of end behind up to two authorities that are not in the bundle. `openssl verify` says what OpenSSL takes; stock does not ask it for the purpose.
+#[tokio::test]
+async fn chains_count_as_they_do_for_openssl() {
+    const AUTHORITY: &str = "basicConstraints=critical,CA:TRUE";
+    let root = Folder::alone("root", 2);
+    let first = Folder::signed("first", &root, AUTHORITY);
+    let second = Folder::signed("second", &first, AUTHORITY);
+    let last = Folder::signed("last", &root, &format!("{AUTHORITY},pathlen:0"));
+    let beyond = Folder::signed("beyond", &last, AUTHORITY);
+    let client = Folder::signed("client", &root, "basicConstraints=CA:FALSE");
+    let old = Folder::plainly_signed("old", &root);
+    let other = Folder::signed("first", &Folder::alone("root", 2), AUTHORITY);
+    let ended = Folder::signed("ended", &root, AUTHORITY);
+    let limited = |limit: &str| Folder::signed("limited", &root, &format!("{AUTHORITY}\n{limit}"));
+    let (for_mail, unknown) =
+        (limited("extendedKeyUsage=emailProtection"), limited("1.2.3.4=critical,ASN1:NULL"));
+    let ca = root.path().display();
+    ended.openssl(&format!(
+        "x509 -req -in request -CA {ca}/glusterfs.pem -CAkey {ca}/glusterfs.key -days -1 -extfile ext -out glusterfs.pem"
+    ));
+    let chains: [(&[&Folder], usize, bool); 11] = [
+        (&[], 1, true),
+        (&[&first], 1, true),
+        (&[&second, &first], 1, false),
+        (&[&second, &first], 2, true),
+        (&[&beyond, &last], 2, false),
+        (&[&client], 1, false),
+        (&[&old], 1, false),
+        (&[&other], 1, false),
+        (&[&ended], 1, false),
+        (&[&for_mail], 1, false),
+        (&[&unknown], 1, false),
+    ];
+    for (number, (between, depth, is_taken)) in chains.into_iter().enumerate() {
+        let signer = between.first().unwrap_or(&&root).to_owned();
+        for end in [
+            Folder::signed("end", signer, "basicConstraints=CA:FALSE"),
+            Folder::signed("end", signer, AUTHORITY),
+            Folder::plainly_signed("end", signer),
+        ] {
+            let text =
+                |it: &&Folder| std::fs::read_to_string(it.path().join("glusterfs.pem")).unwrap();
+            let shown: String = [&end].iter().chain(between).map(text).collect();
+            std::fs::write(end.path().join("glusterfs.pem"), shown).unwrap();
+            end.trust(&[&root]);
+            let line = format!(
+                "verify -purpose sslclient -verify_depth {depth} -CAfile glusterfs.ca -untrusted glusterfs.pem glusterfs.pem"
+            );
+            let stock =
+                Command::new("openssl").args(line.split(' ')).current_dir(end.path()).output();
+            assert_eq!(stock.unwrap().status.success(), is_taken, "openssl, chain {number}");
+            let files = CertificateFiles::in_folder(end.path());
+            let tls = Tls::load(files.clone(), files, depth).unwrap();
+            assert_eq!(meet(&tls, &tls).await.is_ok(), is_taken, "chain {number}");
+            assert_eq!(tls.check_own_certificate().is_ok(), is_taken, "chain {number}");
+        }
+    }
+}
+
+/// Each site has the root and its own authority in the bundle, and no chain beside its certificate.
+#[tokio::test]
+async fn a_chain_is_completed_from_the_bundle() {
+    let root = Folder::alone("root", 2);
+    let [a, b] = ["a", "b"].map(|site| {
+        let authority = Folder::signed(site, &root, "basicConstraints=critical,CA:TRUE");
+        let node = Folder::signed("node", &authority, "basicConstraints=CA:FALSE");
+        node.trust(&[&root, &authority]);
+        (node.load(), node)
+    });
+    meet(&a.0, &b.0).await.unwrap();
+}
+
+#[tokio::test]
+async fn other_forms_of_pem_count_as_they_do_for_openssl() {
+    let (node, other) = (Folder::alone("node", 2), Folder::alone("other", 2));
+    other.trust(&[&node, &other]);
+    let is_let_in = async |options: &str, before: &str| {
+        other.openssl(&format!("x509 -in glusterfs.pem {options} -out form"));
+        let text = |path: PathBuf| std::fs::read_to_string(path).unwrap();
+        let bundle =
+            text(node.path().join("glusterfs.pem")) + before + &text(other.path().join("form"));
+        std::fs::write(node.path().join("glusterfs.ca"), bundle).unwrap();
+        meet(&node.load(), &other.load()).await.is_ok()
+    };
+    assert!(is_let_in("-outform pem", "\u{feff}").await);
+    assert!(is_let_in("-trustout", "").await);
+    assert!(is_let_in("-addtrust clientAuth -setalias other", "").await);
+    assert!(!is_let_in("-addtrust serverAuth -addreject clientAuth", "").await);
+}
+
 /// The usual recipe, without a file of extensions.
 #[tokio::test]
 async fn certificates_of_version_1() {
@@ -286,6 +376,11 @@ fn the_switch_may_say_how_deep() {
     check("option transport.socket.ssl-cert-depth 3\n", Some(3));
     check("x\n  option   transport.socket.ssl-cert-depth 2", Some(2));
     check("option transport.socket.ssl-cert-depth many", None);
+    check("option transport.socket.ssl-cert-depth 0", None);
+    check(
+        "option transport.socket.ssl-cert-depth 3 # why\noption transport.socket.ssl-cert-depth 2",
+        Some(3),
+    );
 }
 
 /// A bundle of all has the certificates of clients in it, and they have their keys.

@@ -16,6 +16,7 @@ pub struct Trust {
     /// One for each certificate of the bundle. An anchor has neither dates nor says whether it may sign.
     anchors: Vec<TrustAnchor<'static>>,
     revoked: Revoked,
+    /// The most certificates between the one that is shown and its authority in the bundle.
     depth: usize,
 }
 
@@ -64,8 +65,10 @@ impl PeerCheck for Trust {
         let algorithms = &PROVIDER.signature_verification_algorithms;
         let (signers, authorities): (Vec<_>, Vec<_>) =
             self.authorities(now).map(|(der, anchor)| (der.clone(), anchor.clone())).unzip();
-        if let Some(old) = certificate::version_1(shown) {
-            return certificate::check_issuer(&old, &signers, algorithms, now);
+        let read = certificate::read(shown);
+        if let Some(unusual) = read.as_ref().ok().filter(|it| certificate::is_unusual_end(it)) {
+            let chain = certificate::Chain { between, authorities: &signers, depth: self.depth };
+            return chain.check(unusual, algorithms, now);
         }
         let certificate = EndEntityCert::try_from(shown).map_err(refused)?;
         let path = |usage| {
@@ -74,7 +77,7 @@ impl PeerCheck for Trust {
         };
         // One certificate serves both ends, whichever of them it was made for.
         let path = path(KeyUsage::server_auth()).or_else(|_| path(KeyUsage::client_auth()));
-        match path.map_err(refused)?.intermediate_certificates().count() + 1 {
+        match path.map_err(refused)?.intermediate_certificates().count() {
             certificates if certificates <= self.depth => Ok(()),
             _ => Err(CertificateError::UnknownIssuer.into()),
         }
