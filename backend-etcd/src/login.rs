@@ -4,7 +4,7 @@
 //! The files are read for each connection, so one that was renewed counts without a restart.
 
 use crate::attempt::AttemptError;
-use coord_api::{Result, ServiceUrl, addresses_if_slow, connect_to_any};
+use coord_api::{Result, ServiceUrl, addresses_if_slow, check_identity, connect_to_any};
 use etcd_client::{Certificate, ConnectOptions, Identity, TlsOptions};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -58,6 +58,7 @@ impl EtcdLogin {
             .with_connect_timeout(self.connect_timeout)
             .with_tcp_keepalive(KEEPALIVE);
         if let Some(files) = self.url.tls()? {
+            check_identity(&files)?;
             let mut tls = TlsOptions::new().ca_certificate(Certificate::from_pem(&files.ca));
             if let Some((certificate, key)) = &files.identity {
                 tls = tls.identity(Identity::from_pem(certificate, key));

@@ -40,7 +40,8 @@ enum PageLimit {
     /// All of them, as the caller has asked.
     Until(Instant),
     /// Each of them. After a page that was late it is longer: a narrow link looks like a dead connection until a page is whole.
-    Growing(Duration),
+    /// `end`: for all of them, if the caller has named one.
+    Growing { each: Duration, end: Option<Instant> },
 }
 
 impl EtcdCore {
@@ -136,7 +137,7 @@ impl EtcdCore {
         let deadline = self.deadline(opts.timeout);
         self.kind_of(prefix.space(), deadline).await?;
         for _ in 0..RESTARTS {
-            match self.list_once(prefix, after, limit, opts.consistency, deadline).await {
+            match self.list_once(prefix, after, limit, opts, deadline).await {
                 Err(error) if is_compacted(&error) => continue,
                 other => {
                     other.iter().for_each(|(snapshot, _)| self.seen.raise(snapshot.revision));
@@ -152,9 +153,10 @@ impl EtcdCore {
         prefix: &Prefix,
         after: Option<&Key>,
         limit: usize,
-        consistency: Consistency,
+        opts: ReadOpts,
         deadline: Instant,
     ) -> Result<(Snapshot, bool)> {
+        let consistency = opts.consistency;
         let (mut start, end) = self.layout.range(prefix);
         if let Some(after) = after {
             start = start.max(beyond(self.layout.key(after).as_bytes()));
@@ -165,17 +167,25 @@ impl EtcdCore {
         }
         // One key more than asked for tells whether there are more.
         let room = limit.saturating_add(1);
-        let first =
-            GetOptions::new().with_range(end.clone()).with_limit(FIRST_PAGE.min(room) as i64);
-        let (ranges, revision) =
-            self.consistent(vec![(start, first)], consistency, deadline).await?;
-        let limit_of_pages = PageLimit::Until(deadline);
-        let mut listing = Listing { space: prefix.space(), end, revision, limit: limit_of_pages };
-        let first = ranges.into_iter().next().unwrap_or_default();
+        let (space, page) = (prefix.space(), FIRST_PAGE.min(room));
+        // Who waits longer than usual expects much, and is not to be sent from one server to the next for a page that is late.
+        let (mut listing, first) = if opts.timeout > Some(self.opts.request_timeout) {
+            let (_, revision) = self.consistent(Vec::new(), consistency, deadline).await?;
+            let limit = PageLimit::Growing { each: self.pool.detect(), end: Some(deadline) };
+            let mut listing = Listing { space, end, revision, limit };
+            let first = self.page_at(&mut listing, start, page).await?;
+            (listing, first)
+        } else {
+            let first = GetOptions::new().with_range(end.clone()).with_limit(page as i64);
+            let (ranges, revision) =
+                self.consistent(vec![(start, first)], consistency, deadline).await?;
+            let listing = Listing { space, end, revision, limit: PageLimit::Until(deadline) };
+            (listing, ranges.into_iter().next().unwrap_or_default())
+        };
         let mut entries = self.with_later_pages(&mut listing, first, room).await?;
         let more = entries.len() > limit;
         entries.truncate(limit);
-        Ok((Snapshot { entries, revision }, more))
+        Ok((Snapshot { entries, revision: listing.revision }, more))
     }
 
     /// A whole space as of now, for a watch. It may take minutes on a narrow link.
@@ -185,7 +195,7 @@ impl EtcdCore {
         let (_, revision) =
             self.consistent(Vec::new(), Consistency::Linearizable, deadline).await?;
         let (start, end) = self.layout.range(&Prefix::all(space));
-        let limit = PageLimit::Growing(self.pool.detect());
+        let limit = PageLimit::Growing { each: self.pool.detect(), end: None };
         let mut listing = Listing { space, end, revision, limit };
         let first = self.page_at(&mut listing, start, FIRST_PAGE).await?;
         let entries = self.with_later_pages(&mut listing, first, usize::MAX).await?;
@@ -227,7 +237,7 @@ impl EtcdCore {
         let get = vec![to_op((start, options))];
         let (ranges, _) = match &mut listing.limit {
             PageLimit::Until(deadline) => self.read(CallKind::Read, get, *deadline).await?,
-            PageLimit::Growing(limit) => self.read_patiently(get, limit).await?,
+            PageLimit::Growing { each, end } => self.read_patiently(get, each, *end).await?,
         };
         Ok(ranges.into_iter().next().unwrap_or_default())
     }
@@ -237,10 +247,14 @@ impl EtcdCore {
         &self,
         gets: Vec<TxnOp>,
         limit: &mut Duration,
+        end: Option<Instant>,
     ) -> Result<(Vec<KeyValues>, Revision)> {
         loop {
-            match self.read(CallKind::Snapshot, gets.clone(), Instant::now() + *limit).await {
-                Err(error) if error.kind == ErrorKind::Timeout && *limit < SNAPSHOT_TIMEOUT => {
+            let until = Instant::now() + *limit;
+            let is_last = *limit >= SNAPSHOT_TIMEOUT || end.is_some_and(|end| end <= until);
+            let until = end.map_or(until, |end| end.min(until));
+            match self.read(CallKind::Snapshot, gets.clone(), until).await {
+                Err(error) if error.kind == ErrorKind::Timeout && !is_last => {
                     *limit = (*limit * LIMIT_GROWTH).min(SNAPSHOT_TIMEOUT);
                 }
                 read => return read,

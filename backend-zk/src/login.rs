@@ -3,7 +3,7 @@
 //!
 //! The files are read for each connection, so one that was renewed counts without a restart.
 
-use coord_api::{Error, ErrorKind, Result, ServiceUrl, TlsFiles};
+use coord_api::{Error, ErrorKind, Result, ServiceUrl, TlsFiles, check_identity};
 use zookeeper_client::TlsOptions;
 
 #[derive(Clone, Debug)]
@@ -40,6 +40,7 @@ impl ZkLogin {
         let tls = match &files {
             None => None,
             Some(files) => {
+                check_identity(files)?;
                 let options = TlsOptions::new().with_pem_ca(&files.ca).map_err(refuse)?;
                 Some(match &files.identity {
                     Some((certificate, key)) => {

@@ -108,6 +108,9 @@ pub async fn certificates(
     let foreign = issue(&other, "foreign", "127.0.0.1", 10);
     names(&refused(backend, &url(&host, &ours.ca(), Some(&foreign))).await, "certificate");
 
+    let plain = ours.issue_version_1("plain").expect("openssl works");
+    names(&refused(backend, &url(&host, &ours.ca(), Some(&plain))).await, "version 3");
+
     for (name, address, days, word) in
         [("expired", "127.0.0.1", -1, "expired"), ("elsewhere", "192.0.2.1", 10, "name")]
     {

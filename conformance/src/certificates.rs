@@ -58,6 +58,23 @@ impl Authority {
         Ok(TestIdentity { certificate, key })
     }
 
+    /// A certificate without extensions, as the instructions for GlusterFS make them with OpenSSL before 3.2.
+    ///
+    /// # Errors
+    /// What `openssl` says.
+    pub fn issue_version_1(&self, name: &str) -> io::Result<TestIdentity> {
+        let [certificate, key] = ["pem", "key"].map(|kind| self.file(name, kind));
+        let make = |kind: &str| {
+            let mut command = Command::new("openssl");
+            command.args(["req", kind, "-config", "/dev/null", "-subj", &format!("/CN={name}")]);
+            command.arg("-CA").arg(self.ca()).arg("-CAkey").arg(self.file(&self.name, "key"));
+            run(command.args(KEY).arg("-keyout").arg(&key).arg("-out").arg(&certificate))
+        };
+        // Later releases have to be told.
+        make("-x509v1").or_else(|_| make("-x509"))?;
+        Ok(TestIdentity { certificate, key })
+    }
+
     fn file(&self, name: &str, kind: &str) -> PathBuf {
         self.dir.join(format!("{name}.{kind}"))
     }

@@ -3,6 +3,7 @@
 //! after a failure we shake hands ourselves, once, and listen to what is said.
 
 use crate::{Error, ErrorKind, TlsFiles, connect_to_any};
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
@@ -10,7 +11,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 
 /// Longest wait for one server, for each step of the handshake.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -25,14 +26,37 @@ pub async fn tls_or(hosts: &[String], files: Option<&TlsFiles>, other: Error) ->
     }
 }
 
+/// Looks at this node's certificate and key as the client crates do before they connect.
+///
+/// # Errors
+/// `TlsFailed` with the reason if they cannot be used.
+pub fn check_identity(files: &TlsFiles) -> crate::Result<()> {
+    let Some(Err(error)) = config(files) else { return Ok(()) };
+    let why = format!("this node's certificate and key: {}", with_advice(&error));
+    Err(Error::none(ErrorKind::TlsFailed).because(why))
+}
+
 async fn obstacle(hosts: &[String], files: &TlsFiles) -> Option<String> {
-    let connector = TlsConnector::from(Arc::new(config(files)?));
+    let connector = TlsConnector::from(Arc::new(config(files)?.ok()?));
     for host in hosts {
         if let Ok(Some(Err(error))) = timeout(SERVER_TIMEOUT * 3, shake(host, &connector)).await {
-            return Some(format!("{host}: {error}"));
+            return Some(format!("{host}: {}", with_advice(&error)));
         }
     }
     None
+}
+
+/// OpenSSL takes such certificates, so that `etcdctl` or `openssl s_client` may show no fault. rustls tells them by text alone.
+fn with_advice(error: &dyn Display) -> String {
+    let text = error.to_string();
+    let kinds = ["UnsupportedCertVersion", "CaUsedAsEndEntity", "not valid for name"];
+    match kinds.iter().any(|kind| text.contains(kind)) {
+        true => format!(
+            "{text}; a certificate has to be of version 3 and no authority's, and a server's has to name it in subjectAltName: \
+             sign it with 'openssl x509 -req -extfile FILE'"
+        ),
+        false => text,
+    }
 }
 
 /// `None` if the server is not there.
@@ -55,7 +79,7 @@ pub async fn connect_with_tls(
     host: &str,
     files: &TlsFiles,
 ) -> Option<impl AsyncRead + AsyncWrite + Unpin + use<>> {
-    let connector = TlsConnector::from(Arc::new(config(files)?));
+    let connector = TlsConnector::from(Arc::new(config(files)?.ok()?));
     connector.connect(server_name(host)?, connect_to_any(host).await.ok()?).await.ok()
 }
 
@@ -64,15 +88,16 @@ fn server_name(host: &str) -> Option<ServerName<'static>> {
     ServerName::try_from(name.trim_start_matches('[').trim_end_matches(']').to_owned()).ok()
 }
 
-fn config(files: &TlsFiles) -> Option<ClientConfig> {
+/// `None`: the files are not PEM, which the client crates say themselves.
+fn config(files: &TlsFiles) -> Option<Result<ClientConfig, rustls::Error>> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates(&files.ca)?);
     let builder = ClientConfig::builder().with_root_certificates(roots);
     match &files.identity {
-        None => Some(builder.with_no_client_auth()),
+        None => Some(Ok(builder.with_no_client_auth())),
         Some((certificate, key)) => {
             let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).ok()?;
-            builder.with_client_auth_cert(certificates(certificate)?, key).ok()
+            Some(builder.with_client_auth_cert(certificates(certificate)?, key))
         }
     }
 }

@@ -57,7 +57,7 @@ pub use entry::{Consistency, Entry, ReadOpts, Snapshot};
 pub use error::{Effect, Error, ErrorKind, Retry};
 pub use feed::{Feed, FeedSignal, FeedStream, feed};
 #[cfg(feature = "tls")]
-pub use handshake::{connect_with_tls, tls_or};
+pub use handshake::{check_identity, connect_with_tls, tls_or};
 pub use heartbeat::{RequestTime, SessionService, SessionThread};
 pub use hub::{Hub, Hubs, SNAPSHOT_TIMEOUT, SpaceWatch, Ticket, Wants};
 pub use late::late;

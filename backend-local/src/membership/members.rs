@@ -56,7 +56,8 @@ impl LocalStore {
     /// it needs to join.
     ///
     /// # Errors
-    /// The errors of a write; `Corrupt` for what is no request; `Unsupported` if this store listens nowhere.
+    /// The errors of a write; `Corrupt` for what is no request; `Unsupported` if this store listens nowhere; `PermissionDenied` for
+    /// the key of another member.
     pub async fn invite(&self, name: &str, request: &str) -> Result<Invitation> {
         let key = PublicKey::parse(request).ok_or_else(|| {
             Error::none(ErrorKind::Corrupt).because("this is no request for an invitation")
@@ -74,8 +75,23 @@ impl LocalStore {
         }
         self.handle().ensure_space(&own_space(), SpaceKind::Persistent).await?;
         self.record_own_node().await?;
+        self.refuse_key_of_other(name, &key).await?;
         let certificates = self.certificates(Some((name, key))).await?;
         Ok(Invitation(PoolFile::new(status.cluster, masters, certificates)))
+    }
+
+    /// Copies of a machine keep its key when they get other names. Removing one of them would remove all, or none.
+    async fn refuse_key_of_other(&self, name: &str, key: &PublicKey) -> Result<()> {
+        let (c, opts) = (self.handle(), ReadOpts::default());
+        let Some(entry) = c.get(&keyring::member_key(key), opts).await?.0 else { return Ok(()) };
+        let holder = String::from_utf8_lossy(&entry.value);
+        if holder == name || c.get(&own_key("node", &holder)?, opts).await?.0.is_none() {
+            return Ok(());
+        }
+        Err(Error::none(ErrorKind::PermissionDenied).because(format!(
+            "it has the same key as the member {holder}, as copies of one machine have. Stop glusterd there, remove \
+             coordination/local from its working directory, start it, and probe it again"
+        )))
     }
 
     /// Records this node's address before that of any node it invites, and removes the record of a name that it had
