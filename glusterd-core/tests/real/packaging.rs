@@ -425,7 +425,7 @@ fn a_new_port_is_reserved_beside_the_former_one() {
 
 /// They count after the package's. The unit runs and is not enabled, as where a cluster manager starts it.
 const OWN_SETTINGS: &str = r"
-cat > /etc/systemd/system/glusterd.service.d/override.conf <<'E'
+cat > /etc/systemd/system/glusterd.service.d/10-site.conf <<'E'
 [Service]
 ExecStart=
 ExecStart=/usr/sbin/glusterd -p /var/run/glusterd.pid --log-level WARNING
@@ -447,9 +447,18 @@ fn a_sites_own_settings_of_the_unit_end_no_brick() {
     field.must(1, "volume create gv0 node1:/srv/b/gv0 force");
     field.must(1, "volume start gv0");
     must(node, "rm /etc/systemd/system/glusterd.service.d/slow.conf");
-    must(node, OWN_SETTINGS);
     let brick = must(node, "pgrep -x glusterfsd").out;
     let install = Documents::read().commands("apt install");
+    let edit = r"sed -i 's/^ExecStart=.*/& \\\n -f site.vol/' /lib/systemd/system/glusterd.service";
+    let as_copy = "cp /lib/systemd/system/glusterd.service /etc/systemd/system";
+    let as_link = "cd /etc/systemd/system && mv glusterd.service /run && ln -s /run/glusterd.service . && \
+                   sed -i -e '/^ -f site.vol/d' -e 's/ \\\\$//' /lib/systemd/system/glusterd.service";
+    for change in [edit, as_copy, as_link] {
+        must(node, change);
+        let refused = node.sh(&format!("exec 2>&1; {install}"));
+        assert!(refused.exit != 0 && refused.out.contains("OPTIONS -f site.vol"), "{refused:?}");
+    }
+    must(node, OWN_SETTINGS);
     let reinstall = install.replace("apt install", "apt reinstall");
     for (command, is_ours) in
         [(&*install, true), (&reinstall, true), ("apt remove glusterd", false)]
