@@ -48,6 +48,7 @@ pub struct Args {
     pub secure_mgmt: Option<bool>,
     pub global_threading: Option<bool>,
     pub io_engine: Option<String>,
+    pub oom_score_adj: Option<String>,
 }
 
 /// What to do.
@@ -148,6 +149,7 @@ fn arguments(matches: &ArgMatches) -> Result<Args, UsageError> {
         secure_mgmt: switch("secure-mgmt"),
         global_threading: switch("global-threading"),
         io_engine: last("io-engine"),
+        oom_score_adj: last("oom-score-adj"),
     })
 }
 

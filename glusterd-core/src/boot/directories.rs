@@ -5,12 +5,12 @@
 use crate::model::{BTRFS_MOUNTS, SNAPSHOT_MOUNTS};
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown};
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
 use super::settings::Settings;
-use crate::host::{HOOK_EVENTS, make_folder_of_root};
+use crate::host::{HOOK_EVENTS, limit_new_entries, make_folder_of_root};
 
 /// Of a folder with many users: each removes and renames what is his own.
 const STICKY: u32 = 0o1000;
@@ -65,6 +65,11 @@ pub fn create(settings: &Settings, can_lack_logs: bool) -> Result<(), String> {
             made => made?,
         }
     }
+    for path in RUN_FOLDERS {
+        if let Err(error) = close_sockets(Path::new(path)) {
+            tracing::warn!(path, %error, "users may be able to call the changelogs of bricks there");
+        }
+    }
     // `gluster-mountbroker setup` lets a group write there, and the settings of sessions name programs that root runs.
     let sessions = settings.workdir.join("geo-replication");
     if let Err(error) = make_folder_of_root(&sessions) {
@@ -93,6 +98,26 @@ fn guard(path: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// A brick that runs has the umask 0 when it makes the socket of its changelog, and whoever calls there can keep it from telling
+/// replication and the signer of changes.
+///
+/// Facts: xlators/features/changelog/src/changelog.c:2519, changelog-ev-handle.c:178 (v10.3).
+fn close_sockets(folder: &Path) -> io::Result<()> {
+    let limited = limit_new_entries(folder);
+    for entry in fs::read_dir(folder)?.flatten() {
+        // Nobody else can exchange an entry of root's here.
+        let is_open = |it: fs::Metadata| {
+            it.uid() == 0 && it.file_type().is_socket() && it.mode() & 0o022 != 0
+        };
+        if entry.file_name().to_string_lossy().starts_with("changelog-")
+            && entry.metadata().is_ok_and(is_open)
+        {
+            fs::set_permissions(entry.path(), Permissions::from_mode(0o755))?;
+        }
+    }
+    limited
 }
 
 /// For root alone: a snapshot shows what lay below folders that others could not enter. Stock's daemon has left it open.

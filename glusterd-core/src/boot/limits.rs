@@ -24,6 +24,15 @@ pub fn raise_open_files() -> Result<(), String> {
     Ok(())
 }
 
+/// Tells the kernel how readily it is to end this process and its children when memory runs out (glusterfsd.c:2458, v10.3).
+///
+/// # Errors
+/// A sentence for the log.
+pub fn adjust_oom_score(value: &str) -> Result<(), String> {
+    let written = std::fs::write("/proc/self/oom_score_adj", value);
+    written.map_err(|error| format!("--oom-score-adj={value} has no effect: {error}"))
+}
+
 /// How many files this process may have open, connections included.
 pub fn open_files() -> usize {
     let soft = getrlimit(Resource::RLIMIT_NOFILE).map_or(1024, |(soft, _)| soft);

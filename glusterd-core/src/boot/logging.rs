@@ -34,6 +34,7 @@ fn is_remote(target: &str) -> bool {
         "glusterd_core::serve",
         "glusterd_core::daemon::first_use",
         "glusterd_core::membership::join_responder",
+        "glusterd_core::membership::rejoin",
         "glusterd_core::http",
     ];
     // A coordination service that is the daemons' own listens in its `transport`.

@@ -194,7 +194,12 @@ pub const OPTIONS: &[Row] = &[
     value("invalidate-limit", "N", NO_USE).number("unknown invalidate limit option", I32),
     value("background-qlen", "N", NO_USE).number("unknown background qlen option", I32),
     value("congestion-threshold", "N", NO_USE).number("unknown congestion threshold option", I32),
-    value("oom-score-adj", "INTEGER", NO_USE).number("unknown oom_score_adj value", (-1000, 1000)),
+    value(
+        "oom-score-adj",
+        "INTEGER",
+        "Adjusts the OOM score of the daemon and of the processes that it starts",
+    )
+    .number("unknown oom_score_adj value", (-1000, 1000)),
     value("client-pid", "PID", "").number("unknown client pid", I32),
     switch("no-root-squash", "unknown no-root-squash setting", NO_USE),
     value("user-map-root", "USER", ""),

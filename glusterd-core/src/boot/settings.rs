@@ -79,6 +79,8 @@ pub struct Settings {
     /// Handed on to children when given.
     pub secure_mgmt: Option<bool>,
     pub global_threading: bool,
+    /// From -1000 to 1000, as it was typed.
+    pub oom_score_adj: Option<String>,
     pub io_engine: Option<String>,
 }
 
@@ -173,6 +175,7 @@ impl Default for Settings {
             foreground: false,
             secure_mgmt: None,
             global_threading: false,
+            oom_score_adj: None,
             io_engine: None,
         }
     }
@@ -265,6 +268,7 @@ impl Draft {
         set.secure_mgmt = args.secure_mgmt;
         set.global_threading = args.global_threading.unwrap_or(false);
         set.io_engine = args.io_engine.clone();
+        set.oom_score_adj = args.oom_score_adj.clone();
         Ok(())
     }
 }

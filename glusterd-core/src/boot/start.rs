@@ -263,6 +263,9 @@ fn equip(
     if let Err(text) = limits::raise_open_files() {
         tracing::warn!(msgid = 106_053, "{text}");
     }
+    if let Some(Err(text)) = settings.oom_score_adj.as_deref().map(limits::adjust_oom_score) {
+        tracing::warn!("{text}");
+    }
     let mounts = remounts::await_files(&settings.workdir).and_then(|()| RemountWatch::new());
     let has_node = has_node(&settings.workdir);
     let (runtime, history) = runtime_and_history(settings, has_node).inspect_err(|text| {

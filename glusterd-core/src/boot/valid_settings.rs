@@ -5,24 +5,40 @@ use super::args::Args;
 use super::file_settings::PREFIX;
 use super::settings::{Settings, Sources, merge};
 use config::{Config, File, FileFormat};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
+
+/// Of the values that were refused; their pairs grow with the square.
+const TRIED_AGAIN_MAX: usize = 24;
 
 /// As [`merge`], without the values in `glusterd.toml` and the environment that it refuses.
 ///
 /// # Errors
 /// The volfile or the command line is wrong.
 pub fn merge_what_is_valid(args: &Args, sources: Sources<'_>) -> Result<Settings, String> {
-    let mut valid = Vec::new();
-    let from = |environment: &[(String, String)]| {
+    let all = as_variables(sources.toml, sources.environment);
+    let from = |chosen: &BTreeSet<usize>| {
+        let environment = &Vec::from_iter(chosen.iter().map(|at| all[*at].clone()));
         merge(args, Sources { toml: None, environment, ..sources })
     };
-    for value in as_variables(sources.toml, sources.environment) {
-        valid.push(value);
+    let (mut valid, mut refused) = (BTreeSet::new(), Vec::new());
+    for at in 0..all.len() {
+        valid.insert(at);
         if from(&valid).is_err() {
-            valid.pop();
+            valid.remove(&at);
+            refused.push(at);
         }
     }
-    from(&valid)
+    // A value may need a later one, and a certificate and its key need each other.
+    refused.truncate(TRIED_AGAIN_MAX);
+    loop {
+        let alone = refused.iter().map(|at| [*at, *at]);
+        let pairs =
+            refused.iter().flat_map(|a| refused.iter().filter(move |b| a < *b).map(|b| [*a, *b]));
+        let mut larger = alone.chain(pairs).map(|more| &valid | &BTreeSet::from(more));
+        let Some(larger) = larger.find(|it| from(it).is_ok()) else { return from(&valid) };
+        valid = larger;
+        refused.retain(|at| !valid.contains(at));
+    }
 }
 
 type Sections = HashMap<String, HashMap<String, config::Value>>;
@@ -101,5 +117,24 @@ mod tests {
         check(&format!("{valid}url = \"etcd://h\n"), &[], (5, "/w"));
         check(&format!("{valid}[netw\nlisten_port = 6\n"), &[], (5, "/w"));
         check(&format!("= \n{valid}"), &[], (5, "/w"));
+    }
+
+    #[test]
+    fn values_that_need_each_other_count_beside_a_mistake() {
+        let valid = "[network]\nbase_port = 61000\nmax_port = 62000\n[http]\nlisten = \"0.0.0.0:24010\"\n\
+                     tls_cert_file = \"/c\"\ntls_key_file = \"/k\"\ntoken_file = \"/t\"\n";
+        let read = |toml: &str| {
+            let volfile =
+                "volume management\ntype mgmt/glusterd\noption max-port 60999\nend-volume\n";
+            let (volfile, toml) = (Some(("glusterd.vol", volfile)), Some(("glusterd.toml", toml)));
+            let sources = Sources { volfile, toml, environment: &[] };
+            let args = &Args::default();
+            format!(
+                "{:?}",
+                merge(args, sources).or_else(|_| merge_what_is_valid(args, sources)).unwrap()
+            )
+        };
+        assert!(read(valid).contains("61000") && read(valid).contains("0.0.0.0:24010"));
+        assert_eq!(read(&format!("{valid}tls_dh_file = \"/d\"\n[log]\nlevle = 1\n")), read(valid));
     }
 }

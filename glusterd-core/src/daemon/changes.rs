@@ -8,17 +8,12 @@ use super::readdressed::{
     renamed_snapshots,
 };
 use super::reconcile::{
-    Sides, Verdict, has_missed_limits, has_other_session, has_own_binding_option, judge,
-    may_be_in_use, sessions_of_stock, taken_options, taken_volume,
+    Sides, Verdict, has_diverged, has_missed_limits, has_other_session, judge, may_be_in_use,
+    sessions_of_stock, taken_volume,
 };
 use crate::boot::Side;
-use crate::mirror::{
-    Changed, ChangedBesideInfo, Changes, OutOfBackup, options_state, text, volume_state,
-};
-use crate::model::{
-    FileState, Global, NodeId, OP_VERSION_MAX, ReplicationSession, Status, Volume, VolumeId,
-    VolumeName,
-};
+use crate::mirror::{Changed, ChangedBesideInfo, Changes, OutOfBackup, text, volume_state};
+use crate::model::{FileState, NodeId, ReplicationSession, Status, Volume, VolumeId, VolumeName};
 use crate::store::{Edit, VersionedView, View, records};
 use coord_api::{Coordinator, CoordinatorExt, Key, ReadOpts, Result};
 use std::collections::BTreeMap;
@@ -116,6 +111,9 @@ impl Comparison<'_> {
         if now.is_some_and(|now| !is_deleted(now)) && self.is_version_no_proof(name, sides) {
             return Ok(Verdict::Undecided);
         }
+        if self.is_divergence_in_doubt(name, sides) {
+            return Ok(Verdict::Undecided);
+        }
         let is_doubtful = |(files, there): (&Arc<Volume>, &Arc<Volume>)| {
             has_missed_limits(files, there)
                 || self.beside.get(name).is_some_and(|it| it.may_revive_session(files, there))
@@ -144,6 +142,35 @@ impl Comparison<'_> {
             }
             verdict => verdict,
         })
+    }
+
+    /// Whether the volume [`has_diverged`], and somebody has to decide. What the pool has changed since says nothing against the files,
+    /// so then only a risk for data or clients counts.
+    fn is_divergence_in_doubt(&self, name: &VolumeName, sides: Sides) -> bool {
+        let view = &self.versioned.view;
+        let both = self.files.volumes.get(name).zip(view.volumes.get(name));
+        let Some(((files, there), (now, taken))) = both.zip(sides.now.zip(sides.taken)) else {
+            return false;
+        };
+        // Limits and sessions change without a version.
+        let of_info = now.digest ^ self.beside.get(name).map_or(0, |it| it.digest(files));
+        let state = |volume| volume_state(volume, view.op_version());
+        if !has_diverged(sides)
+            || files.id != there.id
+            || of_info == taken.digest
+            || state(files) == state(there)
+            || self.backups.volumes.contains(name)
+        {
+            return false;
+        }
+        if there.version == taken.version || !risks(files, there).is_empty() {
+            return true;
+        }
+        let lost = self.differences(name).replace('\n', " ");
+        tracing::warn!(
+            "the pool may have gone on from another state of the files' version: {lost}"
+        );
+        false
     }
 
     fn is_session_disputed(&self, name: &VolumeName, sides: Sides) -> bool {
@@ -234,74 +261,6 @@ impl Comparison<'_> {
             }
             _ => {}
         }
-        Ok(())
-    }
-
-    /// The pool's options, its op-version and the rejected peers that have yet to come are one record.
-    async fn global(
-        &self,
-        changes: &Changes,
-        op_version: Option<u32>,
-        found: &mut Compared,
-    ) -> Result<()> {
-        let there = &self.versioned.view.global;
-        let mut global = (**there).clone();
-        let mut taken = None;
-        if let Some(Changed { was, now: Some(now), .. }) = &changes.options {
-            let taken_before = self.taken(&self.versioned.pool.taken_options()).await?;
-            let there_state = Some(options_state(there));
-            let sides =
-                Sides { was: *was, now: Some(*now), there: there_state, taken: taken_before };
-            let verdict = match judge(sides, |_| false) {
-                Verdict::Older if self.backups.has_options => Verdict::Older,
-                Verdict::Older
-                    if has_own_binding_option(&self.files.global.options, &there.options) =>
-                {
-                    Verdict::Undecided
-                }
-                verdict => verdict,
-            };
-            match (verdict, self.decided) {
-                (Verdict::Take, _) | (Verdict::Undecided, Some(Side::Files)) => {
-                    tracing::info!(
-                        "the pool's options are taken over as another glusterd left them"
-                    );
-                    global = taken_options(&self.files.global, there);
-                    taken = Some(*now);
-                }
-                (Verdict::Undecided, Some(Side::Service)) => {
-                    global.version = global.version.max(now.version) + 1;
-                    taken = Some(*now);
-                }
-                (Verdict::Undecided, None) => {
-                    let texts = [&self.files.global, there].map(|global| text::options(global));
-                    found.undecided.push(difference("the pool's options", &texts[0], &texts[1]));
-                }
-                _ => {}
-            }
-        }
-        if let Some(here) = op_version.map(|here| here.min(OP_VERSION_MAX)) {
-            // An administrator may lower that of a node that is alone.
-            if self.versioned.view.peers.len() <= 1 || here > global.op_version {
-                global.op_version = here;
-            } else if here < global.op_version {
-                let pool = global.op_version;
-                tracing::warn!(
-                    "glusterd.info has op-version {here}, and the pool's {pool} counts. Either it was raised \
-                     while this node was away, or the file was edited, which lowers it only on a node that is alone"
-                );
-            }
-        }
-        let View { me, peers, .. } = &*self.versioned.view;
-        global.rejected.extend(self.rejected);
-        let is_settled = found.undecided.is_empty();
-        global.rejected.retain(|node| peers.contains_key(node) && !(node == me && is_settled));
-        global.without_vote.extend(changes.left.iter().chain(&changes.unbefriended));
-        global.without_vote.retain(|node| peers.contains_key(node));
-        found.edits.extend(match taken {
-            Some(state) => Some(Edit::TakeGlobal(global, state)),
-            None => (global != Global::clone(there)).then_some(Edit::PutGlobal(global)),
-        });
         Ok(())
     }
 

@@ -4,23 +4,27 @@
 //! none (glusterd-store.c:2610, v10.3).
 
 use crate::host::{Host, VolumeIdCheck};
-use crate::model::{Brick, Volume};
+use crate::model::{Brick, Volume, VolumeName};
 use crate::store::View;
 use futures_util::future::join_all;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A disk that takes longer is asked again at the next start.
 const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// By the brick's path, for those that have none in the service (`there`): as this node's `files` say, or else its disks.
+/// By the brick's path, for those that have none in the service (`there`), or that another daemon may have reset: as this node's `files`
+/// say, or else its disks.
 pub(super) async fn unknown_fsids(
     host: &dyn Host,
     files: &View,
     there: &View,
+    by_others: &BTreeSet<VolumeName>,
 ) -> BTreeMap<String, u64> {
     let bricks = there.volumes.values().flat_map(|volume| {
-        let unknown = volume.local_bricks(there.me).filter(|(_, brick)| brick.fsid == 0);
+        let is_by_others = by_others.contains(&volume.name);
+        let unknown =
+            volume.local_bricks(there.me).filter(move |(_, it)| it.fsid == 0 || is_by_others);
         unknown.map(move |(_, brick)| (volume, brick))
     });
     let mut looks = Vec::new();

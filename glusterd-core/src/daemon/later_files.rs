@@ -1,6 +1,7 @@
 //! What this node's files say and the coordination service may not know, of a pool that has begun there.
 
 use super::lineage::NewBeginning;
+use super::reconcile::is_binding_option_apart;
 use super::takeover::Takeover;
 use crate::membership::is_free;
 use crate::mirror::{Changed, ChangedSnapshot, Changes, options_state, volume_state};
@@ -17,7 +18,10 @@ impl Takeover {
     ) -> Result<Changes> {
         let view = &versioned.view;
         let has_left = self.has_left_for_other_pool(versioned);
-        let mut changes = if versioned.pool == self.identity.pool && !has_left {
+        let came_from = self.came_from().await;
+        let has_rejoined = has_rejoined || came_from.is_some();
+        let mut changes = if versioned.pool == came_from.unwrap_or(self.identity.pool) && !has_left
+        {
             let beginning = self.lineage.new_beginning(&self.store, versioned.pool).await?;
             let mut changes = self.changes_since(view, has_rejoined || beginning.is_some());
             if beginning == Some(NewBeginning::Files) {
@@ -179,11 +183,19 @@ impl Takeover {
         }
     }
 
-    /// Of stock's daemons that come together the later options count, too.
+    /// Of stock's daemons that come together the later options count, too. Those of the same version may have been changed apart.
     fn later_options(&self, view: &View) -> Option<Changed<()>> {
         let files = &self.loaded.view.global;
         let now = Some(options_state(files));
-        (files.version > view.global.version).then_some(Changed { what: (), was: None, now })
+        let is_by_others = !self.loaded.has_note || self.loaded.changes.options.is_some();
+        let may_be_apart = is_by_others
+            && files.version == view.global.version
+            && is_binding_option_apart(&files.options, &view.global.options);
+        (files.version > view.global.version || may_be_apart).then_some(Changed {
+            what: (),
+            was: None,
+            now,
+        })
     }
 
     /// Whether another daemon may have deleted what the files lack, and this one has no note of what it wrote, as after the package was

@@ -8,6 +8,8 @@ mod answer;
 mod ask;
 mod backends;
 mod backup;
+mod came_over;
+mod changed_options;
 mod changed_snapshots;
 mod changes;
 mod check;

@@ -80,8 +80,20 @@ pub fn judge(sides: Sides, is_deleted: impl Fn(FileState) -> bool) -> Verdict {
 /// Whether the pool has taken over these files, or later ones of the same daemons.
 fn is_contained(now: FileState, was: Option<FileState>, taken: Option<FileState>) -> bool {
     let Some(taken) = taken.filter(|taken| taken.id == now.id) else { return false };
-    let has_seen_it = was.is_some_and(|was| was.id == taken.id && was.version >= taken.version);
-    taken.digest == now.digest || (!has_seen_it && now.version <= taken.version)
+    taken.digest == now.digest || (!has_seen(was, taken) && now.version <= taken.version)
+}
+
+/// Whether the pool has taken over another state of the files' version, which this node has never had. Both sides were changed apart
+/// then, and stock's daemons would have rejected each other when they met.
+pub fn has_diverged(Sides { was, now, taken, .. }: Sides) -> bool {
+    now.zip(taken).is_some_and(|(now, taken)| {
+        now.is_level_with(&taken) && now.digest != taken.digest && !has_seen(was, taken)
+    })
+}
+
+/// Whether this daemon has written the state that was `taken` over, or a later one.
+fn has_seen(was: Option<FileState>, taken: FileState) -> bool {
+    was.is_some_and(|was| was.id == taken.id && was.version >= taken.version)
 }
 
 /// The sessions in the `files` of the node `me` that only stock's daemon has written. They count where the volume has bricks.
@@ -111,6 +123,11 @@ pub const IDLE_BARRIER: (&str, &str) = ("features.barrier", "disable");
 pub fn has_own_binding_option(files: &OptionList, there: &OptionList) -> bool {
     let mut options = files.iter().filter(|it| *it != IDLE_BARRIER);
     options.any(|(key, _)| is_bound_to_data(key) && is_apart(key, files, there))
+}
+
+/// [`has_own_binding_option`] for either side.
+pub fn is_binding_option_apart(files: &OptionList, there: &OptionList) -> bool {
+    has_own_binding_option(files, there) || has_own_binding_option(there, files)
 }
 
 /// Whether data or clients may depend on what only the `files` of a volume say.

@@ -17,7 +17,8 @@ use crate::boot::{CoordinatorCommand, Settings};
 use crate::membership::{noted_generation, noted_node, noted_pool};
 use crate::model::{NodeId, set_daemon_port};
 use crate::store::transfer::{
-    Records, alive, generation, pools, read_state, set_generation, set_members,
+    Records, alive, forget_other_members, generation, pools, read_state, set_generation,
+    set_members,
 };
 use crate::store::{Generation, LastChange, Pool};
 use anyhow::{Context, bail, ensure};
@@ -131,6 +132,8 @@ impl Relocation {
             false => None,
         };
         let changed = self.write(&to, &records, own, replace).await?;
+        let nodes = records.nodes().into_keys().chain(own).collect();
+        forget_other_members(&*to.store, pool, &nodes).await.with_context(|| to.url.to_owned())?;
         let source = from.read(pool).await?;
         ensure!(source == records, "{} changed while being copied: copy again", from.url);
         self.nobody_runs(&from, pool, &BTreeSet::new()).await?;

@@ -20,7 +20,7 @@ use crate::membership::{
 };
 use crate::mirror::Mirror;
 use crate::model::{HostRename, NodeId, SnapshotName, VolumeName};
-use crate::store::transfer::Records;
+use crate::store::transfer::{Records, forget_other_members};
 use crate::store::{LastChange, Pool, PoolMembership};
 use anyhow::{Context, anyhow, bail, ensure};
 use coord_api::{ErrorKind, without_parameters};
@@ -93,6 +93,14 @@ impl Relocation {
             kept.revived_snapshots.retain(|name| !kept.restored_snapshots.contains(name));
         }
         let changed = self.write(&service, &records, node, replace).await?;
+        // The service that was in use may know of a node that this one has missed.
+        let used = noted_service(&machine(&self.settings)).await;
+        let is_former = used.is_some_and(|used| used != without_parameters(url));
+        if let Some(peers) = kept.peers.as_ref().filter(|_| is_former) {
+            let nodes = records.nodes().into_keys().chain(peers.iter().copied()).collect();
+            let forgotten = forget_other_members(&*service.store, records.pool, &nodes).await;
+            forgotten.with_context(|| url.to_owned())?;
+        }
         let there = service.generation(records.pool).await?;
         self.begin_generation(&service, records.pool, [&there; 2], kept.after).await?;
         service.close().await;
@@ -136,6 +144,7 @@ impl Relocation {
         if files.others().next().is_none() && files.volumes.is_empty() && !is_alone {
             (kept.after, kept.has_lost_files) = (Some(LastChange::default()), true);
         } else if is_own_pool {
+            kept.peers = Some(files.peers.keys().copied().collect());
             let has_gone = |node: &NodeId| !files.peers.contains_key(node);
             let gone = records.nodes().into_iter().filter(|(node, _)| has_gone(node));
             kept.returned
@@ -260,6 +269,8 @@ struct KeptAtRestore {
     volumes: RestoredVolumes,
     snapshots: BTreeSet<SnapshotName>,
     renamed: Vec<HostRename>,
+    /// The pool's nodes by this node's files, itself included; `None` if they do not tell.
+    peers: Option<BTreeSet<NodeId>>,
     /// Nodes that were detached since the backup, and are members again.
     returned: BTreeMap<NodeId, String>,
     elsewhere: InOtherPools,

@@ -13,7 +13,9 @@ use crate::serve::listener::{Security, Stream};
 use anyhow::Context;
 use async_trait::async_trait;
 use backend_local::SharedPort;
+use coord_api::without_parameters;
 use gluster_tls::{CertificateFiles, Tls};
+use std::collections::BTreeSet;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -47,6 +49,15 @@ pub fn tls(settings: &Settings) -> anyhow::Result<Option<Tls>> {
     let tls = Tls::of_stock(listening, dialing).context("management is to be encrypted")?;
     tracing::info!("management connections are encrypted");
     Ok(Some(tls))
+}
+
+/// What to say if the node's own bricks and mounts would be turned away.
+pub fn own_certificate_refused(tls: &Tls) -> Option<String> {
+    let error = tls.check_own_certificate().err()?;
+    Some(format!(
+        "{error}. This daemon refuses the node's own bricks and mounts, which show that certificate; it takes those that are in glusterfs.ca \
+         themselves, or valid and signed by an authority there"
+    ))
 }
 
 /// The value of `transport.socket.NAME` in `glusterd.vol`.
@@ -138,10 +149,7 @@ fn open_shared_storage(settings: &Settings) -> Option<String> {
 
 /// `secrets`: files with keys, beside those that the URL names.
 fn warnings(url: &str, secrets: &[PathBuf], is_readable: impl Fn(&Path) -> bool) -> Vec<String> {
-    let (base, parameters) = url.split_once('?').unwrap_or((url, ""));
-    let parameter = |name: &str| {
-        parameters.split('&').find_map(|one| one.strip_prefix(name)?.strip_prefix('='))
-    };
+    let (base, parameter) = (without_parameters(url), |name| parameter_of(url, name));
     let mut warnings = Vec::new();
     let (user, certificate) = (parameter("user"), parameter("cert"));
     let open = match login_of(base) {
@@ -168,16 +176,20 @@ fn warnings(url: &str, secrets: &[PathBuf], is_readable: impl Fn(&Path) -> bool)
     warnings
 }
 
+fn parameter_of<'u>(url: &'u str, name: &str) -> Option<&'u str> {
+    let (_, parameters) = url.split_once('?')?;
+    parameters.split('&').find_map(|one| one.strip_prefix(name)?.strip_prefix('='))
+}
+
 /// Files of certificates that this node uses; `is_encrypted`: management is.
 pub fn certificates(settings: &Settings, is_encrypted: bool) -> Vec<String> {
     let own = settings.http.tls.as_ref().map(|(certificate, _)| certificate.clone());
-    let mut stock = vec![
-        certificate_folder_here().join("glusterfs.pem"),
-        listening_files(settings).certificate,
-    ];
-    stock.dedup();
-    let used = own.into_iter().chain(stock.into_iter().filter(|_| is_encrypted));
-    used.map(|path| path.display().to_string()).collect()
+    let stock =
+        [certificate_folder_here().join("glusterfs.pem"), listening_files(settings).certificate];
+    let url = super::address(&settings.coordinator).unwrap_or_default();
+    let for_service = parameter_of(&url, "cert").map(PathBuf::from);
+    let used = own.into_iter().chain(stock.into_iter().filter(|_| is_encrypted)).chain(for_service);
+    BTreeSet::from_iter(used.map(|path| path.display().to_string())).into_iter().collect()
 }
 
 /// The listener's side of it.
@@ -237,6 +249,13 @@ mod tests {
         settings.http.tls = Some((file("pem", 0o644), file("key", 0o644)));
         settings.http.token_file = Some(file("tokens", 0o620));
         assert_eq!(of_http(&settings), 2);
+    }
+
+    #[test]
+    fn the_certificate_for_the_service_is_watched() {
+        let mut settings = Settings::default();
+        settings.coordinator.url = "etcd://h?ca=/ca&cert=/c&key=/k".into();
+        assert_eq!(certificates(&settings, false), ["/c"]);
     }
 
     #[test]

@@ -130,6 +130,7 @@ impl Takeover {
         if !self.store.is_set_back() {
             self.lineage.note(&self.store).await;
         }
+        self.forget_noted_store().await;
         self.store.set_readiness(Readiness::Ready);
         let forget_votes = async {
             let Some(bootstrap) = &self.bootstrap else { return };
@@ -233,6 +234,7 @@ impl Takeover {
             false if 2 * rejected.len() > files.peers.len() => BeginOrder::Last,
             false => BeginOrder::ByUuid,
         };
+        self.note_own_store().await;
         earlier.has_rejoined |= bootstrap.run(files, turn).await;
         None
     }
@@ -249,7 +251,8 @@ impl Takeover {
             }
         }
         let Some(versioned) = self.versioned_view().await else { return false };
-        let fsids = &unknown_fsids(&**host, files, &versioned.view).await;
+        let by_others = &self.loaded.written_by_others();
+        let fsids = &unknown_fsids(&**host, files, &versioned.view, by_others).await;
         // Names out of a backup are no edits.
         let mut written_names = self.loaded.written_names.clone();
         for peer in &self.loaded.backups.peers {
@@ -257,10 +260,10 @@ impl Takeover {
                 tracing::warn!(%peer, "a peer's file has former names, as out of a backup, and is written anew. 'glusterd node rename' changes a name");
             }
         }
-        let (written_names, is_first_start) = (&written_names, !self.loaded.has_note);
+        let written_names = &written_names;
         let (moving, served_by_stock) = (&moving, &self.loaded.served_by_stock);
         let found =
-            FoundAtStart { files, written_names, moving, served_by_stock, fsids, is_first_start };
+            FoundAtStart { files, written_names, moving, served_by_stock, fsids, by_others };
         let edits = found.edits(&versioned.view);
         for edit in &edits {
             if let Edit::PutPeer(Peer { id, hostnames, .. }) = edit {

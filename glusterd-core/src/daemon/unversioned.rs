@@ -25,10 +25,10 @@ pub(super) struct FoundAtStart<'a> {
     pub moving: &'a BTreeSet<VolumeName>,
     /// Volumes that stock's daemon has served since this one wrote their files, each with the task that it had then.
     pub served_by_stock: &'a BTreeMap<VolumeName, Option<Uuid>>,
-    /// The file systems of this node's bricks, by their paths, where the service does not know them.
+    /// The file systems of this node's bricks, by their paths, where the service does not know them or may have former ones.
     pub fsids: &'a BTreeMap<String, u64>,
-    /// This daemon has never written the files. Otherwise it sees what others have changed of the limits.
-    pub is_first_start: bool,
+    /// Volumes whose files another daemon has written. The service may have their version from a node that lacks some of the rest.
+    pub by_others: &'a BTreeSet<VolumeName>,
 }
 
 impl FoundAtStart<'_> {
@@ -76,13 +76,16 @@ impl FoundAtStart<'_> {
         let own = self.files.volumes.get(&volume.name).filter(|own| own.id == volume.id);
         let Some(own) = own else { return Vec::new() };
         let mut after = volume.clone();
-        if self.is_first_start
+        let has_quota = |volume: &Volume| volume.options.is_on("features.quota");
+        // Switching quota off ends the limits.
+        if self.by_others.contains(&volume.name)
+            && (has_quota(volume) || !has_quota(own))
             && own.quota_version == volume.quota_version
             && own.quota.version >= volume.quota.version
         {
             let is_later =
                 own.quota.version > volume.quota.version && !has_missed_limits(own, volume);
-            match is_later && own.options.is_on("features.quota") {
+            match is_later && has_quota(own) {
                 true => after.quota = own.quota.clone(),
                 false => after.quota.add_all(&own.quota),
             }
@@ -92,8 +95,8 @@ impl FoundAtStart<'_> {
             same.for_each(|known| known.complete_from(own));
         }
         // Bricks without one count as sharing a file system, and report only a part of its size.
-        for brick in after.bricks.iter_mut().filter(|it| it.node == there.me && it.fsid == 0) {
-            brick.fsid = self.fsids.get(&brick.path).copied().unwrap_or(0);
+        for brick in after.bricks.iter_mut().filter(|it| it.node == there.me) {
+            brick.fsid = self.fsids.get(&brick.path).copied().unwrap_or(brick.fsid);
         }
         let is_outdated = self.is_task_outdated(own, volume);
         let is_stopped = |task: &&mut Task| {
@@ -182,7 +185,7 @@ mod tests {
             fsids: &BTreeMap::new(),
             served_by_stock: &BTreeMap::new(),
             moving: &moving,
-            is_first_start: true,
+            by_others: &[sample::name("v")].into(),
         }
         .edits(there);
         assert_eq!(edits.iter().map(said).collect::<Vec<_>>(), want, "{own:?}");
@@ -218,7 +221,7 @@ mod tests {
                     fsids: &BTreeMap::new(),
                     moving: &BTreeSet::new(),
                     served_by_stock: &[(sample::name("v"), had.map(Uuid::from_u128))].into(),
-                    is_first_start: false,
+                    by_others: &BTreeSet::new(),
                 };
                 let task = found.edits(there).into_iter().find_map(|edit| match edit {
                     Edit::PutVolume(volume) => volume.task,
@@ -242,6 +245,23 @@ mod tests {
     }
 
     #[test]
+    fn limits_do_not_return_once_quota_is_off() {
+        let there = sample::volume("v", &["/a"]);
+        let mut own = there.clone();
+        own.options.set("features.quota", "on");
+        own.quota.add(QuotaLimit { gfid: Uuid::from_u128(1), kind: LimitKind::Usage });
+        let found = FoundAtStart {
+            files: &sample::view(vec![own]),
+            written_names: &BTreeMap::new(),
+            fsids: &BTreeMap::new(),
+            served_by_stock: &BTreeMap::new(),
+            moving: &BTreeSet::new(),
+            by_others: &[sample::name("v")].into(),
+        };
+        assert!(found.edits(&sample::view(vec![there])).is_empty());
+    }
+
+    #[test]
     fn limits_that_the_first_node_has_missed_are_added() {
         let with = |folders: u128| {
             let mut volume = sample::volume("v", &["/a"]);
@@ -250,14 +270,14 @@ mod tests {
             (0..folders).for_each(|folder| volume.quota.add(limit(folder)));
             sample::view(vec![volume])
         };
-        let limits = |own, there, is_first_start| {
+        let limits = |own, there, is_by_others: bool| {
             let found = FoundAtStart {
                 files: &with(own),
                 written_names: &BTreeMap::new(),
                 fsids: &BTreeMap::new(),
                 served_by_stock: &BTreeMap::new(),
                 moving: &BTreeSet::new(),
-                is_first_start,
+                by_others: &is_by_others.then(|| sample::name("v")).into_iter().collect(),
             };
             match &found.edits(&with(there))[..] {
                 [Edit::PutVolume(volume)] => Some(volume.quota.limits.len()),
@@ -288,7 +308,7 @@ mod tests {
                 fsids,
                 moving,
                 served_by_stock: &BTreeMap::new(),
-                is_first_start: true,
+                by_others: &[sample::name("v")].into(),
             };
             match &found.edits(&with(&[1, 2], 2))[..] {
                 [Edit::PutVolume(volume)] => volume.quota.limits.len(),
@@ -317,7 +337,7 @@ mod tests {
                 fsids: &BTreeMap::new(),
                 served_by_stock: &BTreeMap::new(),
                 moving: &BTreeSet::new(),
-                is_first_start: false,
+                by_others: &BTreeSet::new(),
             };
             matches!(&found.edits(&with(there))[..], [Edit::PutPeer(new)] if *new == peer(in_file))
         };

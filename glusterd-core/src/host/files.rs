@@ -79,9 +79,12 @@ pub(super) async fn link_of_root(path: &str) -> io::Result<String> {
 /// # Errors
 /// `PermissionDenied` if there is a link, or something of another user, in its place.
 pub fn make_folder_of_root(path: &Path) -> io::Result<()> {
-    match DirBuilder::new().mode(0o755).create(path) {
-        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-        _ => {}
+    // On a frozen file system `mkdir` waits also for a folder that is there.
+    if std::fs::symlink_metadata(path).is_err() {
+        match DirBuilder::new().mode(0o755).create(path) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
+            _ => {}
+        }
     }
     if !is_folder_of_root(path)? {
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, "it is no folder of root's"));

@@ -40,6 +40,7 @@ mod real_brick_files;
 mod release;
 mod remount_watch;
 mod revocation_lists;
+mod script_mounts;
 mod shortage;
 mod snapshot;
 mod tcp_table;
@@ -47,6 +48,7 @@ mod tcp_table;
 pub(crate) mod test_children;
 mod usage;
 
+pub use access_list::limit_new_entries;
 pub use address::{Contact, named_source};
 pub use brick_dir::{BrickReady, MarkBrick, PrepareBrick, StartBrick, VOLUME_ID, VolumeIdCheck};
 pub use brick_entries::{BrickEntry, EntryPage, QUOTA_LIMIT, SIMPLE_QUOTA_LIMIT, shown_name};

@@ -243,6 +243,7 @@ pub(super) fn prepared(command: &Command, env: &[(String, String)]) -> tokio::pr
     prepared
         .args(&command.args)
         .envs(env.iter().map(|(key, value)| (key, value)))
+        .envs(super::script_mounts::private_folder_for(&command.program).map(|it| ("TMPDIR", it)))
         .kill_on_drop(command.ends_with_caller)
         .current_dir("/")
         .stdin(Stdio::null())

@@ -13,6 +13,9 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 
 const TRASH: &str = "trash";
+/// Stock's daemon removes the whole trash with each deletion, and may make it again: for a snapshot with a replication session, or a
+/// restore that fails (glusterd-store.c:1762-1830, glusterd-snapshot.c:640, v10.3). This file tells of that.
+const TRASH_MARK: &str = "trash/.not-emptied";
 
 impl Mirror {
     /// Without the note, all folders count as this daemon's: it is there as soon as one of them is. One that has an `info` and cannot be
@@ -70,6 +73,19 @@ impl Mirror {
         fs::metadata(self.work.join(TRASH)).ok().and_then(changed).unwrap_or(0)
     }
 
+    /// Whether the trash has lost its mark by stock's daemon. A backup of a former build has none either. `view`: as the files say.
+    pub(super) fn is_trash_made_by_stock(&self, view: &View) -> bool {
+        let is_left = |name: &String| name.ends_with(".deleted");
+        !self.has_trash_mark()
+            && (disk::names(&self.work.join(TRASH)).iter().any(is_left)
+                || view.volumes.values().any(|volume| self.was_served_by_stock(volume)))
+    }
+
+    fn has_trash_mark(&self) -> bool {
+        // In doubt nothing was deleted.
+        self.work.join(TRASH_MARK).try_exists().unwrap_or(true)
+    }
+
     /// Notes the volumes' names, and discards what none of them has any more. Written before a folder
     /// is made and after one has gone: a crash between forgets none.
     pub(super) fn keep_names(
@@ -88,6 +104,8 @@ impl Mirror {
         note.own_only(&names | &left);
         let trash = self.work.join(TRASH);
         report.note(&trash, disk::make(&trash));
+        note.has_trash_mark =
+            self.has_trash_mark() || fs::write(self.work.join(TRASH_MARK), "").is_ok();
         note.trash = self.trash_time();
         self.write_note(note, report);
     }

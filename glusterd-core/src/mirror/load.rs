@@ -53,6 +53,21 @@ pub struct Loaded {
 const NODE_STATE: &str = "node_state.info";
 
 impl Loaded {
+    /// The volumes whose files another daemon has written since this one has; all of them if this one never has.
+    pub fn written_by_others(&self) -> BTreeSet<VolumeName> {
+        let is_changed = |name: &VolumeName| {
+            let mut changed = self.changes.volumes.iter();
+            changed.any(|it| it.what == *name && !it.is_set_back())
+                && !self.backups.volumes.contains(name)
+        };
+        self.view
+            .volumes
+            .keys()
+            .filter(|name| !self.has_note || is_changed(name))
+            .cloned()
+            .collect()
+    }
+
     /// What the node serves until it has compared its files with the coordination service. No bricks start for a snapshot out of a
     /// backup, and no session runs that a backup may have brought back: the other site may be in use.
     pub fn view_to_serve(&self) -> View {
@@ -146,6 +161,7 @@ impl Mirror {
         }
         self.load_snapshots(&note, &mut view, &mut report);
         found.snapshots = self.snapshot_ids(&view, &note);
+        found.is_trash_made_by_stock = self.is_trash_made_by_stock(&view);
         let changes = note.changes(&found);
         let backups = self.out_of_backup(&changes, &view, &beside, &note.names);
         let lost = note.lost(&found, changes.is_detached || backups.may_lack_volumes);
@@ -155,7 +171,6 @@ impl Mirror {
         let foreign = found.damaged.difference(&note.own);
         let unreadable = foreign.filter_map(|name| self.why_unreadable(name, &damage)).collect();
         let (is_note_lost, has_note) = (self.is_note_lost(), self.has_note());
-        let written_names = note.names;
         Loaded {
             view,
             damage,
@@ -163,7 +178,7 @@ impl Mirror {
             backups,
             states,
             beside,
-            written_names,
+            written_names: note.names,
             lost,
             unreadable,
             rejected,

@@ -51,6 +51,7 @@ pub(super) struct Note {
     /// [`Global::without_vote`].
     pub without_vote: BTreeSet<NodeId>,
     pub trash: u64,
+    pub has_trash_mark: bool,
     /// Volumes that go on as they were known, against the service's word.
     pub kept: BTreeSet<VolumeName>,
     /// Folders of others that are copies of a deleted volume's, with its id.
@@ -79,6 +80,7 @@ pub(super) struct Found {
     pub unbefriended: Vec<NodeId>,
     pub snapshots: BTreeMap<SnapshotName, Uuid>,
     pub trash: u64,
+    pub is_trash_made_by_stock: bool,
 }
 
 /// A file that does not say what this daemon has written.
@@ -297,10 +299,10 @@ impl Note {
         }
     }
 
-    /// Whether another daemon has deleted volumes: stock's removes the folder `trash` then. A folder of
+    /// Whether another daemon has deleted volumes: stock's removes the folder `trash` then, with the mark in it. A folder of
     /// another time comes out of a backup.
     fn has_deletions(&self, found: &Found) -> bool {
-        self.trash != 0 && found.trash == 0
+        self.trash != 0 && (found.trash == 0 || self.has_trash_mark && found.is_trash_made_by_stock)
     }
 
     /// Volumes that the tree does not tell of, though nobody is known to have deleted them.

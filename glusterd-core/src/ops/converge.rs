@@ -238,6 +238,7 @@ impl Converger {
         let written = async {
             let _one_writer = self.writing.lock().await;
             self.held.add(grown);
+            self.supervisor.close_statistics(view).await;
             write_timed(&self.mirror, write).await
         };
         let announce = || (self.announce)(Readers::Others);

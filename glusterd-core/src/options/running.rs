@@ -9,9 +9,11 @@ use crate::model::{Refusal, Volume};
 const IO_CACHE: &str = "performance.io-cache";
 
 /// Options whose last value a process keeps if its volfile only leaves them out, each with a value that has no effect.
-const KEPT_WHEN_ABSENT: [(&str, &str); 2] = [
+const KEPT_WHEN_ABSENT: [(&str, &str); 3] = [
     // Mounts would put files where later mounts do not look for them (dht-shared.c:313).
     (EXTRA_REGEX, "none"),
+    // Mounts would go on asking one set alone, while checks of new expressions take them to ask all (dht-shared.c:428).
+    ("cluster.lookup-unhashed", "on"),
     // Bricks would delete files there for good (trash.c:2328).
     ("features.trash-eliminate-path", "/.trashcan"),
 ];
@@ -33,7 +35,7 @@ pub fn refuse_crash(before: &Volume, after: &Volume) -> Result<(), Refusal> {
     if is_cached && !before.is_new() && highest_priority(after) > highest_priority(before) {
         return Err(Refusal::staged(format!(
             "Mounts of {} that run could crash with a cache priority above {}. Switch {IO_CACHE} off, set the priorities, and switch \
-             it on again",
+             it on again when all mounts have logged that they switched to a new graph",
             after.name,
             highest_priority(before)
         )));

@@ -158,16 +158,12 @@ impl Table {
         Table { wants_root: true, ..self }
     }
 
-    fn admits(&self, from: &Connection, program: ProgramId) -> bool {
+    fn admits(&self, from: &Connection) -> bool {
         let port = match from.peer() {
             ConnectionPeer::Tcp(address) => address.port(),
             ConnectionPeer::Unix => return true,
         };
-        // The join program asks for a port of root's where it matters.
-        !self.wants_root
-            || from.origin() != Origin::Foreign
-            || port <= ROOT_PORT_MAX
-            || program == ProgramId::JOIN
+        !self.wants_root || from.origin() != Origin::Foreign || port <= ROOT_PORT_MAX
     }
 
     pub fn programs(&self) -> impl Iterator<Item = &Arc<dyn Program>> {
@@ -177,7 +173,7 @@ impl Table {
     /// Who answers `call`, or how it is refused.
     pub(super) fn target(&self, from: &Connection, call: &Call) -> Result<CallTarget<'_>, Outcome> {
         let target = self.find(call)?;
-        match self.admits(from, call.program) {
+        match self.admits(from) {
             true => Ok(target),
             false => {
                 warn!(peer = %from.peer(), "a call from a port that is not root's is refused");

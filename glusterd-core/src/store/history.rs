@@ -7,10 +7,12 @@ use super::edit::Edit;
 use super::keys::{HISTORY, Pool};
 use super::view::View;
 use crate::model::{Global, OptionList, ReplicationSession, SweepChange, Volume};
-use coord_api::{Coordinator, Entry, Key, Limits, Prefix, ReadOpts, Txn};
+use coord_api::{Coordinator, CoordinatorExt, Entry, Key, Limits, Prefix, ReadOpts, Txn};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
 use utoipa::ToSchema;
 use uuid::Uuid;
 
@@ -25,6 +27,8 @@ const RESERVED_BYTES: usize = 4 << 10;
 pub const ALL: &str = "all";
 /// Entries read at a time.
 const PAGE: usize = 200;
+/// For all entries, which are slow to come over a narrow link. It ends before the minute for which `glusterd undo` waits.
+const READ_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Who asked for a change, and how.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -158,8 +162,11 @@ pub async fn entries(
 ) -> coord_api::Result<Vec<Entry>> {
     let prefix = Prefix::new(&HISTORY, &format!("{}.", pool.0))?;
     let (mut found, mut after): (Vec<Entry>, Option<Key>) = (Vec::new(), None);
+    let deadline = Instant::now() + READ_TIMEOUT;
+    // A service that is away is found out in the usual time.
+    coordinator.barrier(None).await?;
     loop {
-        let opts = ReadOpts::default();
+        let opts = ReadOpts::default().within(deadline.saturating_duration_since(Instant::now()));
         let (page, more) = coordinator.list_page(&prefix, after.as_ref(), PAGE, opts).await?;
         found.extend(page.entries);
         after = found.last().map(|entry| entry.key.clone());

@@ -4,17 +4,20 @@
 //! What is bound to sessions stays behind, and so do receipts: they mean nothing in another store.
 //! Nothing here knows what a record says; a newer daemon's records move as they are.
 
+mod nodes;
+
+pub use nodes::{alive, forget_other_members, set_members};
+
 use super::generation::Generation;
-use super::keys::{ALIVE, CONFIG, MEMBERS, Pool, RecordKind, member, node_of};
+use super::keys::{ALIVE, CONFIG, Pool, RecordKind};
 use super::records;
-use super::records::MemberRecord;
 use super::view::Freshness;
 use super::view_builder::{VersionedView, ViewBuilder};
 use crate::model::{NodeId, Peer};
 use bytes::Bytes;
 use coord_api::{
-    Coordinator, CoordinatorExt, Entry, ErrorKind, Key, Prefix, ReadOpts, Snapshot, SpaceKind, Txn,
-    TxnOutcome, if_declared,
+    Coordinator, CoordinatorExt, Entry, ErrorKind, Key, Prefix, ReadOpts, SNAPSHOT_TIMEOUT,
+    Snapshot, SpaceKind, Txn, TxnOutcome, if_declared,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -298,41 +301,6 @@ pub async fn pools(store: &dyn Coordinator) -> coord_api::Result<BTreeMap<Uuid, 
         .collect())
 }
 
-/// Nodes whose daemons are announced in a store: those of the pool, and of `nodes` also those that are in another one there.
-///
-/// # Errors
-/// The records cannot be listed.
-pub async fn alive(
-    store: &dyn Coordinator,
-    pool: Pool,
-    nodes: &BTreeSet<NodeId>,
-) -> coord_api::Result<BTreeSet<NodeId>> {
-    let found = listed(store, &Prefix::all(&ALIVE)).await?;
-    let (keys, of_pool) = (found.entries.iter().map(|entry| &entry.key), pool.alive_prefix());
-    let nodes = keys
-        .filter_map(|key| node_of(key).filter(|node| of_pool.matches(key) || nodes.contains(node)));
-    Ok(nodes.collect())
-}
-
-/// Has the nodes belong to the pool, whichever the store has them in from a former time: their daemons go by that.
-///
-/// # Errors
-/// The errors of a write to the store.
-pub async fn set_members(
-    store: &dyn Coordinator,
-    pool: Pool,
-    nodes: &BTreeSet<NodeId>,
-) -> coord_api::Result<()> {
-    store.ensure_space(&MEMBERS, SpaceKind::Persistent).await?;
-    let record = records::encode(&MemberRecord { pool });
-    let nodes: Vec<NodeId> = nodes.iter().copied().collect();
-    for some in nodes.chunks(TXN_RECORDS) {
-        let put = |txn: Txn, node: &NodeId| txn.put(&member(*node), record.clone());
-        store.txn(some.iter().fold(Txn::new(), put)).await?;
-    }
-    Ok(())
-}
-
 /// Without the generation and the nodes' last changes, which each service has for itself.
 async fn records_of(store: &dyn Coordinator, pool: Pool) -> coord_api::Result<Snapshot> {
     let mut found = listed(store, &pool.prefix()).await?;
@@ -388,7 +356,9 @@ pub async fn read_state(
 }
 
 async fn listed(store: &dyn Coordinator, prefix: &Prefix) -> coord_api::Result<Snapshot> {
-    if_declared(store.list(prefix, ReadOpts::default()).await)
+    // A service that is away is found out in the usual time.
+    store.barrier(None).await?;
+    if_declared(store.list(prefix, ReadOpts::default().within(SNAPSHOT_TIMEOUT)).await)
 }
 
 #[cfg(test)]

@@ -99,9 +99,10 @@ impl Supervisor {
         // Another daemon may have given the brick another process since.
         let is_elsewhere =
             self.host.process_of(&pid_file).await.is_some_and(|it| it.pid != running.pid);
-        // This does not touch the disk, which may hang.
-        let is_open = self.host.holds_open(running.pid, brick.place()).await;
-        if !running.is_multiplexing || is_elsewhere || is_open {
+        // Below a link this looks at the disk, which may hang.
+        let is_open =
+            async || timeout(LOOK_PAUSE, self.has_open(&process, brick)).await == Ok(true);
+        if !running.is_multiplexing || is_elsewhere || is_open().await {
             return Ok(());
         }
         let (supervisor, socket, own) = (self.clone(), running.socket.clone(), brick.clone());

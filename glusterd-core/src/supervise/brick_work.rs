@@ -129,6 +129,7 @@ impl Supervisor {
                 // A folder in memory may be there in its place, which a forced start has marked.
                 self.mount_brick(view, volume, brick).await?;
                 self.make_folder(&self.host.dirs().bricks_run(volume)).await?;
+                self.close_statistics(view).await;
                 let running = match self.attach_brick(view, volume, brick, &pid_file).await? {
                     Some(running) => running,
                     None => self.spawn_brick(view, volume, brick, &pid_file).await?,

@@ -58,6 +58,7 @@ mod shd_work;
 mod signer_work;
 mod signers;
 mod start_notes;
+mod statistics;
 mod strays;
 mod supervisor;
 mod swapped;

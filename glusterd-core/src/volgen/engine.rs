@@ -85,6 +85,8 @@ const WINDOW_BYTES_MAX: u64 = 1 << 20;
 
 /// In bytes: less than a usual block of a disk.
 const RESERVE_MIN: &str = "1024";
+/// Stands for a time limit that is switched off.
+const DAY_S: &str = "86400";
 
 fn is_zero(value: &str) -> bool {
     matches!(percent_or_size(value), Some(PercentOrSize::Percent(0.0) | PercentOrSize::Size(0.0)))
@@ -116,6 +118,8 @@ pub(super) fn write(graph: &mut Graph, build: &Build<'_>, kind: &str, option: &s
             }
             // With 0 a running brick stops looking at its disk, and stays full if it was (posix-common.c:429, v10.3).
             "reserve" if is_zero(value) => node.set(option, RESERVE_MIN),
+            // With 0 a brick closes its file while the write is queued, which may then go into a client's file (posix-helpers.c:2012, v10.3).
+            "health-check-timeout" if seconds(value) == Some(0) => node.set(option, DAY_S),
             _ if strangers.contains(&at) => {}
             _ => node.set(option, value),
         }

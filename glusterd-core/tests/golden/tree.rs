@@ -162,6 +162,7 @@ fn what_is_gone_from_the_image_goes_from_the_tree_and_nothing_else_does() {
             "glusterd.info",
             "glusterd.upgrade",
             "options",
+            "trash/.not-emptied",
             "vols/foreign/info"
         ]
     );
@@ -179,7 +180,8 @@ fn a_restart_finishes_a_delete() {
     mirror.apply(None, &later, |_| Observed::default());
     assert!(!dir.path().join("vols").join(name.as_str()).exists());
     mirror.sync().unwrap();
-    assert_eq!(fs::read_dir(dir.path().join("trash")).unwrap().count(), 0);
+    let left = fs::read_dir(dir.path().join("trash")).unwrap().map(|it| it.unwrap().file_name());
+    assert_eq!(Vec::from_iter(left), [".not-emptied"]);
 }
 
 #[test]

@@ -321,6 +321,33 @@ fn the_later_options_of_the_pool_count_in_a_takeover() {
     has_both(&pool);
 }
 
+/// Stock's daemons have changed both sides apart, as often.
+#[test]
+fn two_states_of_one_version_are_asked_about_in_a_takeover() {
+    let mut pool = pool(37);
+    (0..3).for_each(|at| pool.kill(at));
+    pool.forget();
+    let (usual, apart) = (
+        ["cluster.server-quorum-ratio=77%", "auth.allow=h1"],
+        ["cluster.enable-shared-storage=enable", "auth.allow=h2"],
+    );
+    for (at, [of_pool, of_volume]) in [usual, usual, apart].into_iter().enumerate() {
+        let options = format!("global-option-version=9\n{of_pool}\n");
+        fs::write(pool.nodes[at].work().join("options"), options).unwrap();
+        set_in_files(&pool, at, 1, of_volume);
+        pool.start(at);
+    }
+    pool.until("something is asked", |pool| asked(pool, 2).is_some());
+    let question = asked(&pool, 2).unwrap();
+    assert!(
+        question.contains("shared-storage") && question.contains("auth.allow=h2"),
+        "{question}"
+    );
+    decide(&pool, 2, "service");
+    whole(&pool, 3);
+    has_both(&pool);
+}
+
 /// A backup of the whole service is restored, which knows nothing of the last volume and an earlier state of another one.
 #[test]
 fn an_administrator_decides_when_the_service_was_set_back() {

@@ -566,3 +566,28 @@ fn a_takeover_that_was_given_up_keeps_nothing_old() {
     assert!(node.must("volume info a").contains("user.mark: since"));
     assert!(node.must("volume quota a list").contains("1.0GB"));
 }
+
+/// Stock's daemons have changed a volume on both sides of a cut, to the same version, and are exchanged before they meet again.
+#[test]
+fn of_two_states_with_one_version_neither_takes_bricks_out_unasked() {
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    start_stock(&field);
+    field.must(1, "volume create v node3:/srv/b/v force");
+    let run =
+        |node: usize, line: &str| field.until(line, SETTLE, |it| it.gluster(node, line).exit == 0);
+    field.node(3).end("TERM");
+    run(1, "volume set v performance.io-thread-count 8");
+    field.each(&[1, 2], |node| field.node(node).end("TERM"));
+    field.node(3).sh("/usr/sbin/glusterd --pid-file=/run/glusterd.pid");
+    run(3, "volume add-brick v node3:/srv/b/more force");
+    field.node(3).end("TERM");
+    field.each(&[1, 2], |node| field.start(node));
+    run(1, "volume set all cluster.server-quorum-ratio 60%");
+    field.start(3);
+    field.node(3).until("it asks", SETTLE, |it| {
+        it.sh("glusterd coordinator keep").err.contains("takes node3:/srv/b/more out")
+    });
+    assert_eq!(field.node(3).sh("glusterd coordinator keep files --yes").out, "Done.\n");
+    field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    assert!(field.must(1, "volume info v").contains("node3:/srv/b/more"));
+}

@@ -286,7 +286,7 @@ fn check_daemon_stopped_meanwhile(event: &str, prepare: fn(&Field) -> &'static s
     let rest = prepare(&field);
     [1, 2].iter().for_each(|node| field.close_port_between(CLIENT, *node, 24007));
     install_pre(&field, 1, event, "S01none", ":");
-    install_pre(&field, 3, event, "S01stop", "kill $(cat /run/glusterd.pid); sleep 1");
+    install_pre(&field, 3, event, "S01stop", "kill $(cat /run/glusterd.pid); sleep 5");
     refused(&field, &format!("volume {event} v {rest}"), "node3, which is away");
 }
 

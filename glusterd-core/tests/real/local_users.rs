@@ -4,7 +4,7 @@ use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::must;
 use super::network::with_network_for_storage;
 use super::operators::{TOKEN, with_tokens};
-use super::sandbox::{Kind, Sandbox};
+use super::sandbox::{Kind, Sandbox, our_folder};
 use std::time::Duration;
 
 fn make_volume_with_limit(machine: &Sandbox) {
@@ -252,4 +252,51 @@ fn a_user_with_many_attributes_neither_blocks_new_bricks_nor_hides_what_would_be
     many("/srv/xfs/v/a");
     let told = machine.gluster(&format!("{remove} commit")).err;
     assert!(told.contains("security.NTACL of \"/z%22.%20Run%3A%20sh\""), "{told}");
+}
+
+/// The brick would make the folders with mode 777, and follow the link.
+#[test]
+fn a_user_gets_no_file_of_roots_by_a_bricks_statistics() {
+    let machine = Sandbox::started(Kind::Ours);
+    machine.must("volume create v node1:/srv/b/v force");
+    machine.must("volume start v");
+    let check = || {
+        for folder in ["/var/lib/glusterd/stats", "/var/log/glusterfs/samples"] {
+            machine
+                .until(folder, SETTLE, |it| it.sh(&format!("ls {folder}/glusterfsd*")).exit == 0);
+            let link = format!("su nobody -s /bin/sh -c 'ln -sf /run/mine {folder}/glusterfsd*'");
+            assert!(machine.sh(&link).err.contains("Permission denied"), "{folder}");
+        }
+    };
+    machine.must("volume set v diagnostics.stats-dump-interval 1");
+    check();
+    // Somebody has cleared the logs while the brick was down.
+    must(
+        &machine,
+        "pkill -KILL -x glusterfsd; while pgrep -x glusterfsd; do sleep .1; done; rm -r /var/log/glusterfs/samples",
+    );
+    machine.must("volume start v force");
+    check();
+}
+
+/// The first socket is made under stock's daemon.
+#[test]
+fn no_user_calls_the_changelog_of_a_brick() {
+    let machine = Sandbox::started(Kind::Stock);
+    let make = |name: &str| {
+        machine.must(&format!("volume create {name} node1:/srv/b/{name} force"));
+        machine.must(&format!("volume start {name}"));
+        machine.must(&format!("volume bitrot {name} enable"));
+    };
+    let modes = |count: usize| {
+        let modes = || machine.sh("stat -c %a /run/gluster/changelog-*.sock").out;
+        machine.until("the sockets are there", SETTLE, |_| modes().lines().count() == count);
+        modes()
+    };
+    make("v");
+    assert_eq!(modes(1), "777\n");
+    machine.end("TERM");
+    must(&machine, &format!("{}/glusterd --pid-file=/run/glusterd.pid", our_folder()));
+    make("w");
+    assert_eq!(modes(2), "755\n755\n");
 }

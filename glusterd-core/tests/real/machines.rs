@@ -256,6 +256,33 @@ fn a_copied_uuid_is_refused_and_a_renewed_one_taken() {
     });
 }
 
+/// The image was in a pool once, so it has a key. With one key, detaching a copy would send the other one away too.
+#[test]
+fn copies_with_renewed_uuids_do_not_share_a_key() {
+    let field = Field::new(Plan::of(Backend::Local, 3));
+    field.each(&[1, 2], |node| field.start(node));
+    field.must(2, "peer probe node1");
+    field.must(2, "peer detach node1");
+    field.node(2).end("TERM");
+    copy(&field, 2, 3);
+    for node in [2, 3] {
+        field.start(node);
+        field.until("it has a new uuid", SETTLE, |it| {
+            it.gluster(node, "system:: uuid reset").exit == 0
+        });
+    }
+    field.until("one copy is in", SETTLE, |field| field.gluster(1, "peer probe node2").exit == 0);
+    let refused = field.gluster(1, "peer probe node3");
+    assert!(refused.exit != 0 && refused.err.contains("node3 has the same key"), "{refused:?}");
+    field.node(3).end("TERM");
+    assert_eq!(field.node(3).sh("rm -r /var/lib/glusterd/coordination/local").exit, 0);
+    field.start(3);
+    field.must(1, "peer probe node3");
+    field.must(1, "peer detach node3");
+    field.must(2, "volume set all cluster.server-quorum-ratio 60%");
+    assert_eq!(members(&field, 2), 2);
+}
+
 /// A copy of a member beside it says so, and leaves the member its place. While the member is off, the pool names the copy.
 #[test]
 fn a_copy_of_a_member_takes_no_part() {

@@ -5,6 +5,7 @@ use super::findings::{OWN_DISK, Thaw};
 use super::former_bricks::{must, refused};
 use super::forming::bricks;
 use super::network;
+use super::sandbox::{Kind, Sandbox, our_folder};
 use super::unreadable::is_online;
 use super::writer::Writer;
 use std::time::Duration;
@@ -316,4 +317,24 @@ fn a_brick_gets_no_second_process_if_its_daemon_restarts_beside_one_that_stalls(
     must(node, &format!("kill -CONT {stalled}"));
     field.until("the brick is adopted", SETTLE, |_| is_online(node, "w node2:/srv/b/w"));
     assert_eq!(servers_of(&field, 2, "w"), 1);
+}
+
+/// Stock's files do not say where such a brick really lies. Asking the process costs a second for each brick.
+#[test]
+fn bricks_below_a_link_are_adopted_without_a_question() {
+    let machine = Sandbox::started(Kind::Stock);
+    must(&machine, "mkdir -p /srv/b/real && ln -s real /srv/b/link");
+    machine.must("volume set all cluster.brick-multiplex on");
+    for name in ["v", "w"] {
+        machine.must(&format!("volume create {name} node1:/srv/b/link/{name} force"));
+        machine.must(&format!("volume start {name}"));
+    }
+    for _ in 0..2 {
+        machine.end("TERM");
+        must(&machine, &format!("{}/glusterd --pid-file=/run/glusterd.pid", our_folder()));
+        for brick in ["v node1:/srv/b/link/v", "w node1:/srv/b/link/w"] {
+            machine.until(brick, SETTLE, |it| is_online(it, brick));
+        }
+    }
+    assert_eq!(machine.sh("grep -r no-brick /var/log/glusterfs/bricks").out, "");
 }

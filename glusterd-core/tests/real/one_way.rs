@@ -172,6 +172,8 @@ fn a_node_whose_working_directory_is_frozen_hides_no_brick_from_its_mounts() {
     field.form_pool(3);
     field.must(1, "volume create v node1:/srv/b/v force");
     field.must(1, "volume create w node3:/srv/b/w force");
+    // For that, each node looks at a folder in its working directory at every change.
+    field.must(1, "volume set v diagnostics.stats-dump-interval 5");
     ["v", "w"].iter().for_each(|name| drop(field.must(1, &format!("volume start {name}"))));
     field.agree(&[1, 2, 3]).unwrap();
     assert_eq!(field.client.sh("glusterfs -s node3 --volfile-id v /mnt/m").exit, 0);

@@ -469,9 +469,14 @@ fn session_after_stock(ours: &[&str], stocks: &[&str], state: &str) -> (String, 
         field.must(1, &format!("{SESSION} {verb}"));
     }
     // A monitor ends if it finds no daemon before it has started its workers.
-    if ours.last() == Some(&"start") {
-        node.until("a worker runs", SETTLE, |it| it.sh("pgrep -f '[g]syncd.py worker'").exit == 0);
-    }
+    let await_worker = |verbs: &[&str]| {
+        if verbs.last() == Some(&"start") {
+            node.until("a worker runs", SETTLE, |it| {
+                it.sh("pgrep -f '[g]syncd.py worker'").exit == 0
+            });
+        }
+    };
+    await_worker(ours);
     node.end("TERM");
     must(node, "/usr/sbin/glusterd --pid-file=/run/glusterd.pid");
     for line in stocks.iter().map(|verb| format!("{SESSION} {verb}")) {
@@ -479,11 +484,30 @@ fn session_after_stock(ours: &[&str], stocks: &[&str], state: &str) -> (String, 
     }
     let file = "/var/lib/glusterd/geo-replication/gv_node2_sv/monitor.status";
     node.until(state, SETTLE, |it| it.read(file).trim() == state);
+    await_worker(stocks);
     node.end("TERM");
     field.start(1);
     field.must(1, "volume set gv user.mark 1");
     let has_monitor = node.sh("pgrep -f '[g]syncd.py.*--monitor'").exit == 0;
     (field.must(1, &format!("{SESSION} status")), has_monitor)
+}
+
+/// A user who enters one reads the volume's login there.
+#[test]
+fn scripts_mount_where_no_user_comes() {
+    let field = two_sites();
+    let node = field.node(1);
+    field.must(1, "system:: execute gsec_create");
+    field.must(1, &format!("{SESSION} create push-pem"));
+    let mounted = must(node, "grep -rhoE '/[a-z/-]*/gverify.sh[.]' /var/log/glusterfs | sort -u");
+    assert_eq!(mounted, "/run/gluster-mounts/gverify.sh.\n");
+    assert_eq!(must(node, "stat -c '%U %a' /run/gluster-mounts"), "root 700\n");
+    let stand_in =
+        include_str!("../../../packaging/gsyncd").replace("/usr/lib/@MULTIARCH@/glusterfs", "/run");
+    std::fs::write(node.path("/run/gsyncd"), stand_in).unwrap();
+    let ask = "cp /usr/bin/printenv /run/gsyncd.stock && rmdir /run/gluster-mounts && unset TMPDIR && \
+               stat -c %a $(sh /run/gsyncd TMPDIR) && ! su nobody -s /bin/sh -c 'sh /run/gsyncd TMPDIR'";
+    assert_eq!(must(node, ask), "700\n");
 }
 
 #[test]

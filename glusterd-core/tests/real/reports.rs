@@ -138,7 +138,7 @@ fn switches_of_the_daemon_mean_what_they_mean_to_stocks() {
     let field = Field::new(Plan::of(Backend::Local, 1));
     let node = field.node(1);
     let start = "sed -i '/^end-volume/i option rpc-auth-allow-insecure off' /etc/glusterfs/glusterd.vol && \
-                 glusterd --global-threading --pid-file=/run/glusterd.pid";
+                 glusterd --global-threading --oom-score-adj=700 --pid-file=/run/glusterd.pid";
     assert_eq!(node.sh(start).exit, 0, "{}", field.logs());
     field.must(1, "volume create v node1:/srv/b/v");
     field.must(1, "volume start v");
@@ -151,6 +151,27 @@ for port in (1000, 2000):
     print(b'protocol/client' in (answer(to) or b''))
 ";
     assert_eq!(network::must(&field.client, ask), "True\nFalse\n");
+    assert_eq!(node.sh("cat /proc/$(pgrep -x glusterfsd)/oom_score_adj").out, "700\n");
+}
+
+#[test]
+fn an_empty_node_that_wants_roots_ports_is_invited_from_no_other() {
+    let field = Field::new(Plan::of(Backend::Local, 2));
+    for node in field.all() {
+        must(
+            field.node(node),
+            "sed -i '/^end-volume/i option rpc-auth-allow-insecure off' /etc/glusterfs/glusterd.vol",
+        );
+        field.start(node);
+    }
+    let invite = "
+for port in (1000, 2000):
+    to = socket.create_connection(('node1', 24007), 20, ('', port))
+    to.sendall(record(JOIN, 2, text('') + text('node1') + text('')))
+    print(len(answer(to) or b'') > 8)
+";
+    assert_eq!(network::must(&field.client, invite), "True\nFalse\n");
+    field.must(2, "peer probe node1");
 }
 
 /// Quotes are how a backslash gets into a volfile.
@@ -939,11 +960,12 @@ fn no_cache_priority_ends_a_running_mount() {
     let use_files = "sleep 3; cd /mnt/m && for n in $(seq 20); do echo $n > $n.jpg && cat $n.jpg || exit 1; done";
     must(&field.client, use_files);
     assert!(said.err.contains("Switch performance.io-cache off"), "{said:?}");
-    for line in
-        ["volume set v performance.io-cache off", set, "volume set v performance.io-cache on"]
-    {
-        field.must(1, line);
-    }
+    field.must(1, "volume set v performance.io-cache off");
+    field.client.until("the mount has another graph", SETTLE, |it| {
+        it.sh("ls /mnt/m/.meta/graphs/active/ | grep -c io-cache").out == "0\n"
+    });
+    field.must(1, set);
+    field.must(1, "volume set v performance.io-cache on");
     must(&field.client, use_files);
 }
 
@@ -962,6 +984,20 @@ fn a_full_brick_is_not_closed_for_good_by_giving_up_its_reserve() {
     machine.until("the brick is full", SETTLE, |it| !takes_files(it));
     machine.must("volume set v storage.reserve 0");
     machine.until("the brick takes files", SETTLE, takes_files);
+}
+
+#[test]
+fn a_brick_without_a_limit_for_its_health_check_waits_for_the_write() {
+    let machine = Sandbox::started(Kind::Ours);
+    machine.must("volume create v node1:/srv/b/v force");
+    machine.must("volume set v storage.health-check-interval 1 storage.health-check-timeout 0");
+    machine.must("volume start v");
+    let mut written = std::collections::BTreeSet::new();
+    machine.until("the brick has checked its disk several times", SETTLE, |it| {
+        written.insert(it.sh("stat -c %Y /srv/b/v/.glusterfs/health_check").out);
+        written.len() > 4
+    });
+    assert_eq!(machine.sh("grep aio_write_error /var/log/glusterfs/bricks/*").out, "");
 }
 
 #[test]

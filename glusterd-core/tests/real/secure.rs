@@ -101,6 +101,40 @@ fn certificates_of_version_1_make_a_pool() {
     pool.until("the mount is free", |pool| pool.0.sh("umount /mnt/m").exit == 0);
 }
 
+/// The bundle has the root alone, and the node shows the authority below it too. `$role`: what the node's certificate says of itself.
+const CHAIN: &str = "set -e; mkdir -p /run/ssl; cp -a $ssl/. /run/ssl/; cd /run/ssl; \
+    new='openssl req -x509 -newkey rsa:2048 -nodes -days 2'; \
+    $new -keyout root.key -subj /CN=root -out glusterfs.ca; \
+    $new -keyout ca.key -subj /CN=ca -CA glusterfs.ca -CAkey root.key -out ca.pem; \
+    $new -keyout glusterfs.key -subj /CN=node -CA ca.pem -CAkey ca.key -addext basicConstraints=$role -out glusterfs.pem; \
+    cat ca.pem >> glusterfs.pem; mount --bind /run/ssl $ssl; touch /var/lib/glusterd/secure-access";
+
+#[test]
+fn certificates_of_an_intermediate_authority_make_a_pool() {
+    for role in ["CA:FALSE", "CA:TRUE"] {
+        let pool = Pool::dressed(&format!("{FOLDER}; role={role}; {CHAIN}"));
+        pool.must(1, &format!("peer probe {}", host(2)));
+        pool.must(2, &format!("peer probe {}", host(3)));
+        pool.volume();
+        assert_eq!(pool.0.sh("echo written > /mnt/m/file && cat /mnt/m/file").out, "written\n");
+        pool.until("the mount is free", |pool| pool.0.sh("umount /mnt/m").exit == 0);
+    }
+}
+
+#[test]
+fn the_check_names_a_certificate_that_its_own_node_would_refuse() {
+    let machine = Sandbox::new(Kind::Ours);
+    must(&machine, &format!("{FOLDER}; role=CA:FALSE; {CHAIN}"));
+    let is_named =
+        || machine.sh("glusterd check 2>&1").out.contains("refuses the node's own bricks");
+    assert!(!is_named());
+    must(
+        &machine,
+        "cd /run/ssl && openssl x509 -in glusterfs.pem -out alone && cat alone > glusterfs.pem",
+    );
+    assert!(is_named());
+}
+
 /// What is to be encrypted and cannot be does not start in the clear.
 #[test]
 fn without_certificates_there_is_no_daemon() {

@@ -236,6 +236,45 @@ fn a_node_that_was_detached_while_it_was_off_does_not_follow_a_move() {
     assert_eq!(field.must(1, "volume list"), "a\n");
 }
 
+/// The service that the pool returns to has had the third node as a member. The second node misses the detach as well.
+#[test]
+fn a_node_that_was_detached_in_another_service_is_no_member_after_the_move_back() {
+    move_back_without_third(|from, to| format!("glusterd coordinator copy --replace {from} {to}"));
+}
+
+#[test]
+fn a_node_that_was_detached_in_another_service_is_no_member_after_a_restore_into_the_former() {
+    move_back_without_third(|from, to| {
+        format!(
+            "rm -f /run/dump && glusterd coordinator dump {from} /run/dump && glusterd coordinator restore --replace --force /run/dump {to}"
+        )
+    });
+}
+
+/// `way_back`: the command for it, given both URLs.
+fn move_back_without_third(way_back: fn(&str, &str) -> String) {
+    let field = pool(Backend::Etcd);
+    let (url, second) = (named(&field), second_etcd(&field));
+    let relocate = |command: &str, to: &str| {
+        field.node(1).end("TERM");
+        must(field.node(1), command);
+        choose(&field, &[1, 2], to);
+        field.each(&[1, 2], |node| field.start(node));
+    };
+    field.cut_power(3);
+    change(&field, 1, "volume replace-brick a node3:/srv/b/a node1:/srv/b/new commit force");
+    field.node(2).end("TERM");
+    relocate(&format!("glusterd coordinator copy {url} {second}"), &second);
+    change(&field, 2, "volume set a user.there 1");
+    field.node(2).end("TERM");
+    field.must(1, "peer detach node3 force");
+    relocate(&way_back(&second, &url), &url);
+    change(&field, 2, "volume set a user.back 1");
+    assert!(field.must(1, "peer status").contains("Number of Peers: 1"));
+    field.start(3);
+    third_is_alone(&field);
+}
+
 #[test]
 fn a_folder_that_is_deleted_in_zookeeper_is_named() {
     let field = pool(Backend::ZooKeeper);

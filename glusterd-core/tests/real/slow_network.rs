@@ -3,6 +3,7 @@
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::must;
 use super::forming::bricks;
+use super::lost_settings::named;
 use super::one_way::{leader, under_server_quorum};
 use super::sandbox::Sandbox;
 use super::writer::Writer;
@@ -63,6 +64,12 @@ fn await_caught_up(field: &Field, node: usize) {
     field.until("it is connected", SETTLE, |field| field.connected(1) == field.all().count() - 1);
 }
 
+/// The records and their history take longer than other reads may.
+fn check_all_is_read(field: &Field, node: usize) {
+    must(field.node(node), &format!("glusterd coordinator dump {} /run/dump", named(field)));
+    assert!(field.node(node).sh("glusterd history last").out.contains("user.mark"));
+}
+
 /// The last node's daemon comes back, while a mount writes to its brick over the same link.
 fn check_node_catches_up_behind_a_narrow_link(
     backend: Backend,
@@ -105,6 +112,7 @@ fn a_node_catches_up_with_etcd_behind_a_narrow_link() {
     let field = check_node_catches_up_behind_a_narrow_link(Backend::Etcd, 2, NARROW_KILOBITS);
     // To know who has that name, it need not read the whole pool again.
     field.must(2, "peer probe other1");
+    check_all_is_read(&field, 2);
 }
 
 #[test]
@@ -112,6 +120,7 @@ fn a_node_catches_up_with_zookeeper_behind_a_narrow_link() {
     let field = check_node_catches_up_behind_a_narrow_link(Backend::ZooKeeper, 2, NARROW_KILOBITS);
     // To know who has that name, it need not read the whole pool again.
     field.must(2, "peer probe other1");
+    check_all_is_read(&field, 2);
 }
 
 #[test]

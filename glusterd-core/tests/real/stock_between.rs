@@ -52,6 +52,11 @@ fn one_node_keeps_what_stock_has_changed() {
     node.must("volume set a user.mark stock");
     node.must("volume set all cluster.server-quorum-ratio 73%");
     node.must("volume delete gone");
+    // Stock's daemon leaves this when it deletes a snapshot of a volume with a replication session.
+    assert_eq!(
+        node.sh("mkdir -p /var/lib/glusterd/trash/snap-x.deleted/geo-replication/s").exit,
+        0
+    );
     // That leaves the volume's `info` as it is.
     assert_eq!(
         node.sh("mkdir /run/a && mount -t glusterfs node1:/a /run/a && mkdir /run/a/d").exit,
@@ -598,4 +603,77 @@ fn a_rebalance_that_stock_has_stopped_does_not_start_again() {
     field.must(2, "volume set a user.mark 1");
     assert!(field.all().all(|node| field.node(node).sh(moving).exit != 0));
     assert!(field.gluster(3, "volume rebalance a status").err.contains("not started"));
+}
+
+/// Two nodes go back to earlier files, which stock's daemon changes, and begin the pool anew. The third one has another change under the
+/// same version, which this daemon has written.
+#[test]
+fn a_node_that_has_come_over_asks_again_after_a_restart() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, &format!("volume create a replica 3 {}", on_each_node("/srv/b/a")));
+    field.agree(&NODES).unwrap();
+    on_all(&field, "cp -a /var/lib/glusterd/vols /run/earlier");
+    field.must(1, &format!("volume add-brick a {}", on_each_node("/srv/b/a2")));
+    field.agree(&NODES).unwrap();
+    NODES.iter().for_each(|node| field.node(*node).end("TERM"));
+    let purge = "cd /var/lib/glusterd && rm -r coordination vols && cp -a /run/earlier vols";
+    field.each(&[1, 2], |node| {
+        assert_eq!(field.node(node).sh(&format!("{purge} && {STOCK}")).exit, 0)
+    });
+    let set =
+        |node: usize, line: &str| field.until(line, SETTLE, |it| it.gluster(node, line).exit == 0);
+    field.until("stock's are connected", SETTLE, |it| it.connected(1) == 1 && it.connected(2) == 1);
+    set(1, "volume set a user.mark stock");
+    field.each(&[1, 2], |node| field.node(node).end("TERM"));
+    field.each(&[1, 2], |node| field.start(node));
+    [1, 2].into_iter().for_each(|node| set(node, "volume set all cluster.server-quorum-ratio 60%"));
+    let third = field.node(3);
+    assert_eq!(third.sh("rm -r /var/lib/glusterd/coordination/local").exit, 0);
+    for _ in 0..2 {
+        field.start(3);
+        third.until("it asks", SETTLE, |it| {
+            it.sh("glusterd coordinator keep").err.contains("/srv/b/a2")
+        });
+        third.end("TERM");
+        assert_eq!(third.sh("rm /var/lib/glusterd/coordination/undecided").exit, 0);
+    }
+    field.start(3);
+    third.until("it takes the answer", SETTLE, |it| {
+        it.sh("glusterd coordinator keep files --yes").exit == 0
+    });
+    field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    assert!(field.must(1, "volume info a").contains("2 x 3"));
+}
+
+/// Stock's daemon raises the version everywhere, and then sets a limit without the first node, which returns first. The second node's
+/// brick has another file system by then.
+#[test]
+fn a_node_that_returns_later_adds_its_limits_and_its_file_system() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    field.must(1, &format!("volume create a replica 3 {}", on_each_node("/srv/b/a")));
+    field.must(1, "volume start a");
+    field.must(1, "volume quota a enable");
+    field.mount("a");
+    assert_eq!(field.client.sh("mkdir /mnt/m/d").exit, 0);
+    let run =
+        |node: usize, line: &str| field.until(line, SETTLE, |it| it.gluster(node, line).exit == 0);
+    exchange_for_stock(&field);
+    run(1, "volume set a user.mark stock");
+    field.node(1).end("TERM");
+    run(2, "volume quota a limit-usage /d 10MB");
+    field.each(&[2, 3], |node| field.node(node).end("TERM"));
+    let file = "/var/lib/glusterd/vols/a/bricks/node2:-srv-b-a";
+    assert_eq!(
+        field.node(2).sh(&format!("sed -i 's/^brick-fsid=.*/brick-fsid=4711/' {file}")).exit,
+        0
+    );
+    for node in NODES {
+        field.start(node);
+        run(node, "volume set all cluster.server-quorum-ratio 60%");
+    }
+    field.until("the limit is listed", SETTLE, |it| {
+        it.gluster(1, "volume quota a list").out.contains("\n/d ")
+    });
+    field.must(1, "volume set a user.mark ours");
+    assert!(field.node(2).read(file).contains("brick-fsid=4711"));
 }

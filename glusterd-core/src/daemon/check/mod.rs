@@ -63,6 +63,7 @@ pub async fn check(settings: &Settings, open: OpenUrl) -> anyhow::Result<Command
     findings.extend(too_large(&loaded.view));
     findings.extend(of_service(settings, open).await);
     findings.extend(security::findings(settings));
+    findings.extend(client.here.tls.as_ref().and_then(security::own_certificate_refused));
     findings.extend(of_port(settings.listen_port));
     findings.extend(node.findings());
     findings.extend(of_mounts(&client, &loaded.view).await);

@@ -15,6 +15,7 @@
 //! | `names=UUID DIGEST` | the names in a peer's file |
 //! | `without-vote=UUID` | server quorum does not wait for this peer |
 //! | `trash=TIME` | of the folder by which every daemon deletes volumes; stock's then removes it |
+//! | `trash-mark=1` | that folder has a file by which it is told from one that stock's daemon has made anew |
 
 use super::{Note, Written};
 use crate::model::{FileState, NodeId, SnapshotName, VolumeName};
@@ -64,6 +65,9 @@ impl Note {
         if self.trash != 0 {
             let _ = writeln!(out, "trash={}", self.trash);
         }
+        if self.has_trash_mark {
+            out.push_str("trash-mark=1\n");
+        }
         out
     }
 
@@ -84,6 +88,7 @@ impl Note {
                 "peer" => note.peers.extend(NodeId::parse(value)),
                 "names" => note.names.extend(names(value)),
                 "without-vote" => note.without_vote.extend(NodeId::parse(value)),
+                "trash-mark" => note.has_trash_mark = true,
                 "trash" => note.trash = value.parse().unwrap_or(0),
                 _ => {}
             }
