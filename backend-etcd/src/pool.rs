@@ -25,6 +25,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 /// Longest answer taken from a server: a page of the largest values.
 pub(crate) const ANSWER_MAX: usize = 96 << 20;
 
+/// The service's name in the log.
+const SERVICE: &str = "etcd";
+
 /// What a connection needs.
 #[derive(Clone)]
 pub(crate) struct EtcdAccess {
@@ -103,6 +106,10 @@ impl ConnectionPool {
         *self.closed.borrow()
     }
 
+    fn is_unreachable(&self) -> bool {
+        matches!(*self.health.borrow(), Health::Unreachable { .. })
+    }
+
     /// Ends every call under way and refuses new ones.
     pub fn close(&self) {
         self.closed.send_replace(true);
@@ -153,6 +160,10 @@ impl ConnectionPool {
                     if kind != CallKind::Local {
                         *self.quorum_at.lock() = Some(Instant::now());
                     }
+                    // Otherwise callers would be told of an outage until the next probe, although their calls work.
+                    if matches!(kind, CallKind::Read | CallKind::Write) && self.is_unreachable() {
+                        Health::Ok.show(&self.health, SERVICE);
+                    }
                     return Ok(done);
                 }
                 Err(failed) => failed,
@@ -193,7 +204,7 @@ impl ConnectionPool {
     fn patience(&self) -> Instant {
         let now = Instant::now();
         let detect = self.access.detect;
-        // `health` follows a moment after the first answer that ends an outage.
+        // `health` follows a moment after a page of a snapshot that ends an outage.
         let was_answered = self.quorum_at.lock().is_some_and(|at| at.elapsed() < detect);
         match &*self.health.borrow() {
             Health::Unreachable { since } if since.elapsed() > detect && !was_answered => now,
@@ -291,11 +302,15 @@ impl ConnectionPool {
         let patience = self.access.detect * 3 / 5;
         loop {
             let fresh = self.quorum_at.lock().is_some_and(|at| at.elapsed() < every);
+            let was_unreachable = self.is_unreachable();
             let now = if fresh { Health::Ok } else { self.probe(patience).await };
             if self.is_closed() {
                 return;
             }
-            now.show(&self.health, "etcd");
+            // A probe that began in an outage knows less than the call that has ended that meanwhile.
+            if !was_unreachable || self.is_unreachable() {
+                now.show(&self.health, SERVICE);
+            }
             sleep(every).await;
         }
     }

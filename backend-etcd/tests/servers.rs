@@ -148,6 +148,28 @@ async fn a_frozen_server_hangs_neither_watch_nor_session() {
     println!("all well after {:?}", begun.elapsed());
 }
 
+/// The daemon refuses commands for as long as the health tells of a long outage.
+#[tokio::test]
+async fn the_first_answer_ends_an_outage() {
+    let mut cluster = Cluster::etcd(1, &EtcdOpts::default()).unwrap();
+    let c = open(&format!("etcd://{}", cluster.hosts())).await;
+    c.ensure_space(&space(), SpaceKind::Persistent).await.unwrap();
+    let mut health = c.health();
+    let limit = Duration::from_secs(60);
+    // The periodic probe may get the first answer by chance, but hardly three times.
+    for _ in 0..3 {
+        cluster.kill(0);
+        let outage = health.wait_for(|now| matches!(now, Health::Unreachable { .. }));
+        drop(timeout(limit, outage).await.unwrap().unwrap());
+        // From then on a probe is refused at once, and a pause follows it.
+        tokio::time::sleep(OpenOpts::default().detect).await;
+        cluster.launch(0).unwrap();
+        let answer = async { while c.get(&key("k"), ReadOpts::default()).await.is_err() {} };
+        timeout(limit, answer).await.unwrap();
+        assert_eq!(*health.borrow_and_update(), Health::Ok);
+    }
+}
+
 #[tokio::test]
 async fn an_idle_watch_lives_on() {
     let cluster = Cluster::etcd(1, &EtcdOpts::default()).unwrap();
