@@ -7,8 +7,9 @@
 //! than the copy, and everything that ends the watch means a new snapshot.
 
 use crate::attempt::AttemptError;
+use crate::channel::EtcdChannel;
 use crate::core::{EtcdCore, raw, revision};
-use crate::pool::{ANSWER_MAX, CallKind, EtcdChannel};
+use crate::pool::{ANSWER_MAX, CallKind};
 use coord_api::{
     Change, Entry, Error, ErrorKind, Hub, Key, LostReason, Prefix, Result, Revision, Space,
     SpaceWatch, Ticket,

@@ -1,10 +1,11 @@
 //! The handle: each method of the Coordinator is handed to the module that does it.
 
+use crate::channel::EtcdAccess;
 use crate::core::EtcdCore;
 use crate::follow::follow;
 use crate::layout::EtcdLayout;
 use crate::members::MemberWatch;
-use crate::pool::{ConnectionPool, EtcdAccess};
+use crate::pool::ConnectionPool;
 use crate::resources::EtcdResources;
 use crate::session::EtcdSession;
 use async_trait::async_trait;

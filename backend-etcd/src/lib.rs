@@ -9,6 +9,7 @@
 //! Parameters: `ca`, `cert`, `key` (PEM files), `credentials` (a file `USER:PASSWORD`).
 
 mod attempt;
+mod channel;
 mod cluster_size;
 mod core;
 mod follow;
@@ -46,7 +47,7 @@ impl Backend for Etcd {
     async fn open(&self, url: &str, opts: OpenOpts) -> Result<Arc<dyn Coordinator>> {
         let url = ServiceUrl::parse(url, PORT)?;
         let layout = layout::EtcdLayout::new(&url.path);
-        let access = pool::EtcdAccess {
+        let access = channel::EtcdAccess {
             login: login::EtcdLogin::new(&url, opts.connect_timeout)?,
             connect_timeout: opts.connect_timeout,
             detect: opts.detect,

@@ -7,9 +7,8 @@
 //! everything that runs on the connection.
 
 use crate::attempt::AttemptError;
-use crate::cluster_size::own_cluster;
+use crate::channel::{EtcdAccess, EtcdChannel};
 use crate::login::EtcdLogin;
-use crate::probe::{LastAnswer, probe};
 use coord_api::{Error, ErrorKind, Health, Result, Retry};
 use etcd_client::{Client, GetOptions, Txn, TxnResponse};
 use parking_lot::Mutex;
@@ -19,25 +18,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 /// Longest answer taken from a server: a page of the largest values.
 pub(crate) const ANSWER_MAX: usize = 96 << 20;
 
 /// The service's name in the log.
 const SERVICE: &str = "etcd";
-
-/// What a connection needs.
-#[derive(Clone)]
-pub(crate) struct EtcdAccess {
-    pub login: EtcdLogin,
-    pub connect_timeout: Duration,
-    /// A silent connection is given up after this.
-    pub detect: Duration,
-    /// Read by the probe; permission for it comes with the namespace's.
-    pub probe_key: String,
-}
 
 pub(crate) struct ConnectionPool {
     access: EtcdAccess,
@@ -48,18 +35,6 @@ pub(crate) struct ConnectionPool {
     closed: watch::Sender<bool>,
     /// Last success of a call that needs the quorum.
     quorum_at: Mutex<Option<Instant>>,
-}
-
-/// Connections to one server: with and without the demand for a leader.
-pub(crate) struct EtcdChannel {
-    at: usize,
-    /// Refused at once by a server that knows no leader.
-    pub leading: Client,
-    /// For reads that a server may answer alone, and for snapshots.
-    pub local: Client,
-    broken: watch::Sender<bool>,
-    probe: AbortHandle,
-    last_answer: LastAnswer,
 }
 
 /// What a call is, for the decision whether to repeat it.
@@ -340,72 +315,6 @@ impl ConnectionPool {
             Ok(_) => Health::Degraded { since, why: error.to_string() },
             Err(_) => Health::Unreachable { since },
         }
-    }
-}
-
-impl EtcdChannel {
-    async fn connect(
-        at: usize,
-        access: &EtcdAccess,
-        runtime: &Handle,
-    ) -> std::result::Result<Arc<EtcdChannel>, AttemptError> {
-        let (endpoint, files) = access.login.target(at).await?;
-        let open = |leader: bool| {
-            let options = files.clone().with_require_leader(leader);
-            let endpoint = endpoint.clone();
-            // The crate spawns the connection's tasks on the runtime it finds itself in.
-            let opening = runtime.spawn(async move {
-                Client::connect([endpoint], Some(options)).await.map_err(AttemptError::from)
-            });
-            async {
-                match timeout(access.connect_timeout * 2, opening).await {
-                    Ok(Ok(result)) => {
-                        result.map_err(|fault| AttemptError { harmless: true, ..fault })
-                    }
-                    Ok(Err(_)) => Err(AttemptError::closed().harmless()),
-                    Err(_) => Err(AttemptError::timeout().harmless()),
-                }
-            }
-        };
-        let (leading, local) = (open(true).await?, open(false).await?);
-        let asked =
-            timeout(access.detect, own_cluster(local.clone(), access.login.endpoints.len()));
-        if let Some(refusal) = asked.await.map_err(|_| AttemptError::timeout().harmless())?? {
-            return Err(refusal);
-        }
-        let (broken, last_answer) = (watch::Sender::new(false), LastAnswer::now());
-        let key = access.probe_key.clone();
-        let probe = probe(leading.clone(), key, access.detect, broken.clone(), last_answer.clone());
-        let probe = runtime.spawn(probe).abort_handle();
-        Ok(Arc::new(EtcdChannel { at, leading, local, broken, probe, last_answer }))
-    }
-
-    /// Completes when the server has fallen silent or the connection has ended.
-    pub async fn broken(&self) {
-        // An error is a dropped sender, which `self` holds.
-        let _ = self.broken.subscribe().wait_for(|broken| *broken).await;
-    }
-
-    /// The server is there, even if the probe's own answer waits behind others.
-    pub fn note_answer(&self) {
-        self.last_answer.again();
-    }
-
-    pub fn is_broken(&self) -> bool {
-        *self.broken.borrow()
-    }
-
-    async fn refresh(&self, deadline: Instant) {
-        for client in [&self.leading, &self.local] {
-            // A failure shows in the call that follows.
-            let _ = timeout_at(deadline, client.refresh_token()).await;
-        }
-    }
-}
-
-impl Drop for EtcdChannel {
-    fn drop(&mut self) {
-        self.probe.abort();
     }
 }
 
