@@ -587,22 +587,31 @@ fn a_rebalance_that_stock_has_stopped_does_not_start_again() {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);
     field.must(1, &format!("volume create a {}", on_each_node("/srv/b/a")));
     field.must(1, "volume set a debug.delay-gen posix delay-gen.delay-percentage 100 delay-gen.enable setxattr");
-    field.must(1, "volume set a delay-gen.delay-duration 500000");
+    // A rebalance sets several attributes of the root folder, so it outlasts the exchange also on a busy machine.
+    field.must(1, "volume set a delay-gen.delay-duration 5000000");
     field.must(1, "volume start a");
-    field.mount("a");
-    assert_eq!(field.client.sh("cd /mnt/m && seq 60 | xargs -P20 -n1 mkdir").exit, 0);
     field.must(1, "volume rebalance a start");
+    let runs = |it: &Field| {
+        it.gluster(1, "volume rebalance a status").out.matches("in progress").count() == NODES.len()
+    };
+    field.until("it runs", SETTLE, runs);
     exchange_for_stock(&field);
+    field.until("it runs under stock", SETTLE, runs);
     field.until("it is stopped", SETTLE, |it| it.gluster(1, "volume rebalance a stop").exit == 0);
     let moving = "pgrep -f 'process-name [r]ebalance'";
     field.until("the processes have ended", SETTLE, |it| {
         it.all().all(|node| it.node(node).sh(moving).exit != 0)
     });
+    let forgotten = "grep -q ^rebalance-id=0000 /var/lib/glusterd/vols/a/node_state.info";
+    field.until("stock has forgotten it", SETTLE, |it| {
+        it.all().all(|node| it.node(node).sh(forgotten).exit == 0)
+    });
     exchange_for_ours(&field);
     field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
     field.must(2, "volume set a user.mark 1");
     assert!(field.all().all(|node| field.node(node).sh(moving).exit != 0));
-    assert!(field.gluster(3, "volume rebalance a status").err.contains("not started"));
+    let status = field.gluster(3, "volume rebalance a status");
+    assert!(status.err.contains("not started"), "{status:?}\n{}", field.logs());
 }
 
 /// Two nodes go back to earlier files, which stock's daemon changes, and begin the pool anew. The third one has another change under the
