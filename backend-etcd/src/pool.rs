@@ -81,8 +81,9 @@ impl ConnectionPool {
         *self.closed.borrow()
     }
 
-    fn is_unreachable(&self) -> bool {
-        matches!(*self.health.borrow(), Health::Unreachable { .. })
+    /// No server answers, or linearizable reads fail.
+    fn has_outage(&self) -> bool {
+        matches!(*self.health.borrow(), Health::Unreachable { .. } | Health::Degraded { .. })
     }
 
     /// Ends every call under way and refuses new ones.
@@ -136,7 +137,7 @@ impl ConnectionPool {
                         *self.quorum_at.lock() = Some(Instant::now());
                     }
                     // Otherwise callers would be told of an outage until the next probe, although their calls work.
-                    if matches!(kind, CallKind::Read | CallKind::Write) && self.is_unreachable() {
+                    if matches!(kind, CallKind::Read | CallKind::Write) && self.has_outage() {
                         Health::Ok.show(&self.health, SERVICE);
                     }
                     return Ok(done);
@@ -277,13 +278,13 @@ impl ConnectionPool {
         let patience = self.access.detect * 3 / 5;
         loop {
             let fresh = self.quorum_at.lock().is_some_and(|at| at.elapsed() < every);
-            let was_unreachable = self.is_unreachable();
+            let had_outage = self.has_outage();
             let now = if fresh { Health::Ok } else { self.probe(patience).await };
             if self.is_closed() {
                 return;
             }
             // A probe that began in an outage knows less than the call that has ended that meanwhile.
-            if !was_unreachable || self.is_unreachable() {
+            if !had_outage || self.has_outage() {
                 now.show(&self.health, SERVICE);
             }
             sleep(every).await;
