@@ -272,6 +272,12 @@ fn copies_with_renewed_uuids_do_not_share_a_key() {
         });
     }
     field.until("one copy is in", SETTLE, |field| field.gluster(1, "peer probe node2").exit == 0);
+    // A key counts as a member's once that has recorded itself in the background. It keeps a copy of the store after that.
+    field.must(1, "volume create in-the-copy node1:/srv/b/v force");
+    field.until("it is recorded", SETTLE, |field| {
+        field.node(2).sh("grep -q in-the-copy /var/lib/glusterd/coordination/local/store.redb").exit
+            == 0
+    });
     let refused = field.gluster(1, "peer probe node3");
     assert!(refused.exit != 0 && refused.err.contains("node3 has the same key"), "{refused:?}");
     field.node(3).end("TERM");

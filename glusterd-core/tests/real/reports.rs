@@ -941,12 +941,12 @@ fn a_running_mount_gives_up_an_expression_for_hashing_that_is_reset() {
     fill(&field, 1);
     field.must(1, "volume reset v cluster.extra-hash-regex");
     // The mount loads its volfile after the command has answered.
-    std::thread::sleep(std::time::Duration::from_secs(3));
-    must(
-        &field.client,
-        "mkdir /mnt/m/d && for n in $(seq 20); do echo $n > /mnt/m/d/$n.part; done; umount /mnt/m",
-    );
-    assert_eq!(in_new_mount(&field, "for n in $(seq 20); do cat d/$n.part; done | wc -l"), "20\n");
+    must(&field.client, "mkdir /run/new && mount -t glusterfs node1:/v /run/new");
+    let write_and_read = "d=$(basename $(mktemp -dp /mnt/m)) && for n in $(seq 20); do echo $n > /mnt/m/$d/$n.part; done && \
+        for n in $(seq 20); do cat /run/new/$d/$n.part; done | wc -l";
+    field
+        .client
+        .until("a new mount finds the files", SETTLE, |it| it.sh(write_and_read).out == "20\n");
 }
 
 #[test]

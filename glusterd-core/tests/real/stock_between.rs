@@ -515,10 +515,7 @@ fn a_former_store_takes_no_changes_beside_the_pool_that_has_begun_anew() {
     });
     NODES.iter().for_each(|node| field.node(*node).end("TERM"));
     field.each(&[2, 3], |node| field.start(node));
-    let set = |node: usize| {
-        let line = format!("volume set a user.mark {node}");
-        field.until(&line, SETTLE, |field| field.gluster(node, &line).exit == 0);
-    };
+    let set = |node: usize| field.must_soon(node, &format!("volume set a user.mark {node}"));
     // The third node has to have come to the second one, or it may go to the first.
     [2, 3].into_iter().for_each(set);
     field.start(1);
@@ -575,6 +572,7 @@ fn a_volume_that_stock_has_started_first_takes_no_empty_folder_for_its_brick() {
     assert_eq!(field.client.sh("echo x > /mnt/m/f; umount /mnt/m").exit, 0);
     exchange_for_ours(&field);
     field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    field.must_soon(1, "volume set a user.mark 1");
     field.must(1, "volume stop a");
     assert_eq!(field.node(2).sh("rm -r /srv/b/a && mkdir /srv/b/a").exit, 0);
     let said = field.gluster(1, "volume start a");
@@ -608,7 +606,7 @@ fn a_rebalance_that_stock_has_stopped_does_not_start_again() {
     });
     exchange_for_ours(&field);
     field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
-    field.must(2, "volume set a user.mark 1");
+    field.must_soon(2, "volume set a user.mark 1");
     assert!(field.all().all(|node| field.node(node).sh(moving).exit != 0));
     let status = field.gluster(3, "volume rebalance a status");
     assert!(status.err.contains("not started"), "{status:?}\n{}", field.logs());
@@ -629,13 +627,13 @@ fn a_node_that_has_come_over_asks_again_after_a_restart() {
     field.each(&[1, 2], |node| {
         assert_eq!(field.node(node).sh(&format!("{purge} && {STOCK}")).exit, 0)
     });
-    let set =
-        |node: usize, line: &str| field.until(line, SETTLE, |it| it.gluster(node, line).exit == 0);
     field.until("stock's are connected", SETTLE, |it| it.connected(1) == 1 && it.connected(2) == 1);
-    set(1, "volume set a user.mark stock");
+    field.must_soon(1, "volume set a user.mark stock");
     field.each(&[1, 2], |node| field.node(node).end("TERM"));
     field.each(&[1, 2], |node| field.start(node));
-    [1, 2].into_iter().for_each(|node| set(node, "volume set all cluster.server-quorum-ratio 60%"));
+    [1, 2]
+        .into_iter()
+        .for_each(|node| field.must_soon(node, "volume set all cluster.server-quorum-ratio 60%"));
     let third = field.node(3);
     assert_eq!(third.sh("rm -r /var/lib/glusterd/coordination/local").exit, 0);
     for _ in 0..2 {

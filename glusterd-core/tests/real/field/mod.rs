@@ -311,6 +311,11 @@ impl Field {
         done.out
     }
 
+    /// The same for a command that may be refused at first, as while the masters elect a leader after their start.
+    pub fn must_soon(&self, node: usize, line: &str) {
+        self.until(line, SETTLE, |field| field.gluster(node, line).exit == 0);
+    }
+
     /// For tests that expect the built-in store to work as soon as its daemons answer. Coordination bricks take some seconds.
     pub fn await_other_service(&self) {
         if self.plan.backend != Backend::Local {
