@@ -160,13 +160,15 @@ impl Records {
     ) -> Result<usize, TransferError> {
         store.ensure_space(&CONFIG, SpaceKind::Persistent).await?;
         store.ensure_space(&ALIVE, SpaceKind::Ephemeral).await?;
-        let mut written = 0;
+        let mut differing = None;
         'attempts: for _ in 0..ATTEMPTS {
             let there = records_of(store, self.pool).await?;
-            for txn in self.changes(&there, replace)? {
-                let records = txn.ops.len();
+            let txns = self.changes(&there, replace)?;
+            // A later attempt does not see what was written without an answer.
+            let written = *differing.get_or_insert(txns.iter().map(|it| it.ops.len()).sum());
+            for txn in txns {
                 match store.txn(txn).await {
-                    Ok(TxnOutcome::Committed { .. }) => written += records,
+                    Ok(TxnOutcome::Committed { .. }) => {}
                     Ok(TxnOutcome::Conflict { .. }) => return Err(TransferError::Moving),
                     Err(error) if error.is_unknown() => continue 'attempts,
                     Err(error) => return Err(error.into()),
@@ -428,7 +430,7 @@ mod tests {
         store.ensure_space(&CONFIG, SpaceKind::Persistent).await.unwrap();
         mem.fail_next_txns(3, [TxnFault::ReplyLost, TxnFault::RequestLost]);
         let all = records(&[("global", b"g")]);
-        all.write(&*store, false).await.unwrap();
+        assert_eq!(all.write(&*store, false).await.unwrap(), 1);
         assert_eq!(Records::read(&*store, pool()).await.unwrap(), all);
     }
 }
