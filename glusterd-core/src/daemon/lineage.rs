@@ -174,9 +174,13 @@ impl Lineage {
             let change = (pool.0, versioned.last_change);
             if written_change != Some(change) {
                 let text = serde_json::to_vec(&change).expect("numbers and ids");
-                match self.host.write(&last_change_file(&*self.host), &text).await {
+                match self.host.write_synced(&last_change_file(&*self.host), &text).await {
                     Ok(()) => written_change = Some(change),
-                    Err(error) => tracing::debug!(%error, "the pool's last change is not noted"),
+                    // A node that nobody knows yet has no folder for its notes.
+                    Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                    Err(error) => {
+                        tracing::warn!(%error, "the pool's last change is not noted: the next start may not see that the service was set back")
+                    }
                 }
             }
             drop(versioned);
@@ -213,7 +217,7 @@ fn last_change_file(host: &dyn Host) -> String {
     format!("{}/coordination/last-change", host.dirs().work)
 }
 
-/// The last change of `pool` that this node has followed. A power cut may have emptied the note.
+/// The last change of `pool` that this node has followed.
 pub(super) async fn noted_change(host: &dyn Host, pool: Pool) -> Option<LastChange> {
     let text = host.text_of(&last_change_file(host), LAST_CHANGE_BYTES_MAX).await;
     let (noted_pool, change) = serde_json::from_str::<(Uuid, LastChange)>(&text).ok()?;

@@ -26,6 +26,8 @@ use uuid::Uuid;
 const BYTES_MAX: u64 = 64 << 10;
 /// In `pool.info`.
 const SERVICE: &str = "url";
+/// The key in `glusterd.info` of an op-version that only stands in for a lost one.
+const ASSUMED: &str = "assumed-op-version";
 /// Of a damaged file, this much is quoted.
 const QUOTED_MAX: usize = 80;
 
@@ -108,6 +110,7 @@ pub async fn load_or_create(host: &dyn Host) -> Result<Identity, IdentityError> 
     {
         let pool = pool.unwrap_or_else(fresh_pool);
         let identity = Identity::of(node, pool, generation);
+        write_recovered(host, node).await?;
         IdentityFiles::new(identity).write(host, place(&identity)).await?;
         return Ok(identity);
     }
@@ -151,6 +154,14 @@ pub async fn write_identity(
 ) -> Result<(), IdentityError> {
     // As stock writes it.
     write(host, &info_path(host), &format!("UUID={node}\noperating-version={op_version}\n")).await
+}
+
+/// The op-version is lost with the file. The highest one stands in for it until the node follows its pool, and is marked: a further
+/// start would take it for an administrator's, and raise the pool's for good.
+async fn write_recovered(host: &dyn Host, node: NodeId) -> Result<(), IdentityError> {
+    let assumed = installed_release(host).await.op_version_max();
+    let text = format!("UUID={node}\noperating-version={assumed}\n{ASSUMED}={assumed}\n");
+    write(host, &info_path(host), &text).await
 }
 
 /// Writes down who the node is, once that matters, and whenever it changes from then on.
@@ -288,9 +299,10 @@ fn fresh_pool() -> Pool {
     Pool(Uuid::new_v4())
 }
 
-/// `None`: a file that was written by hand to say who the node is says nothing of the version.
+/// `None`: a file that was written by hand or recovered to say who the node is says nothing of the version.
 fn op_version(text: &str) -> Option<u32> {
-    let known = value(text, "operating-version")?.parse().unwrap_or(OP_VERSION_MIN);
+    let known = value(text, "operating-version").filter(|it| value(text, ASSUMED) != Some(it))?;
+    let known = known.parse().unwrap_or(OP_VERSION_MIN);
     Some(known.clamp(OP_VERSION_MIN, OP_VERSION_MAX))
 }
 

@@ -61,6 +61,17 @@ async fn what_is_lost_is_found_elsewhere() {
 }
 
 #[tokio::test]
+async fn a_recovered_file_says_no_op_version_until_it_is_edited() {
+    let noted = format!("pool={OTHER}\nnode={ID}\n");
+    let (first, host) = with(&[("glusterd.info", ""), ("coordination/pool.info", &noted)]).await;
+    assert_eq!([first.op_version, load_or_create(&host).await.unwrap().op_version], [None; 2]);
+    let text = read(&host, &info_path(&host)).await.unwrap().unwrap();
+    let edited = text.replace("operating-version=100000", "operating-version=90000");
+    host.write(&info_path(&host), edited.as_bytes()).await.unwrap();
+    assert_eq!(load_or_create(&host).await.unwrap().op_version, Some(90000));
+}
+
+#[tokio::test]
 async fn a_damaged_note_does_not_keep_a_node_from_starting() {
     let info = format!("UUID={ID}\n");
     for damage in ["", "pool=x\n"] {

@@ -171,6 +171,61 @@ fn a_cut_right_after_a_change_keeps_no_volume_down() {
     );
 }
 
+/// The note of the pool's last change tells the third node that the service has forgotten its probe, and has not detached it.
+#[test]
+fn a_service_that_is_set_back_after_a_cut_takes_no_volume_from_a_node() {
+    let field = on_own_disks(Plan::of(Backend::Etcd, 3));
+    field.await_other_service();
+    field.form_pool(2);
+    field.must(1, "volume create v node1:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.with_service_stopped("cp -a /run/etcd /run/backup");
+    field.must_soon(1, "peer probe node3");
+    field.must_soon(1, "volume add-brick v node3:/srv/b/v force");
+    field.agree(&NODES).unwrap();
+    // By then the daemon has flushed the folder, and so the name of the note.
+    std::thread::sleep(Duration::from_secs(3));
+    cut_everywhere(&field);
+    field.with_service_stopped("rm -r /run/etcd && mv /run/backup /run/etcd");
+    field.each(&NODES, |node| field.start(node));
+    let has_volume = || field.node(3).path("/var/lib/glusterd/vols/v/info").exists();
+    field.until("the third node waits, or has dropped its volume", SETTLE, |it| {
+        !has_volume()
+            || it.node(3).sh("glusterd coordinator status").out.contains("coordinator keep")
+    });
+    assert!(has_volume(), "{}", field.logs());
+    field.until("the files are kept", SETTLE, |it| {
+        it.node(1).sh("glusterd coordinator keep files --yes").exit == 0
+    });
+    field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    assert!(field.must(3, "volume info v").contains("node3:/srv/b/v"));
+}
+
+/// The daemon starts twice before it reaches the pool.
+#[test]
+fn an_emptied_identity_does_not_raise_the_op_version() {
+    let field = Field::new(Plan::of(Backend::Etcd, 3));
+    let older = "printf 'UUID=%s\\noperating-version=90000\\n' $(cat /proc/sys/kernel/random/uuid) > /var/lib/glusterd/glusterd.info";
+    NODES.iter().for_each(|node| must(field.node(*node), older));
+    field.each(&NODES, |node| field.start(node));
+    field.await_other_service();
+    field.form_pool(3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.agree(&NODES).unwrap();
+    field.node(3).end("TERM");
+    must(field.node(3), ": > /var/lib/glusterd/glusterd.info");
+    field.cut_off(3);
+    field.start(3);
+    field.node(3).end("TERM");
+    field.heal();
+    field.start(3);
+    field.must_soon(3, "volume set v user.mark 1");
+    let shown = field.must(1, "volume get all cluster.op-version");
+    assert!(shown.contains("90000"), "{shown}");
+    let info = field.node(3).read("/var/lib/glusterd/glusterd.info");
+    assert!(info.ends_with("\noperating-version=90000\n"), "{info}");
+}
+
 /// A started volume whose files are on the disks, and that nobody mounts. `script` makes the files.
 fn with_files(bricks: &str, script: &str) -> Field {
     let field = on_own_disks(Plan::of(Backend::Local, 3));
