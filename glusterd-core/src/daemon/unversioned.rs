@@ -9,7 +9,9 @@ use super::changed_snapshots::switched_snapshots;
 use super::readdressed::renamed_hosts;
 use super::reconcile::{has_missed_limits, sessions_of_stock};
 use crate::mirror::names_digest;
-use crate::model::{Brick, DefragStatus, NodeId, Peer, Task, TaskKind, Volume, VolumeName};
+use crate::model::{
+    Brick, Counts, DefragStatus, NodeId, Peer, Progress, Task, TaskKind, Volume, VolumeName,
+};
 use crate::store::{Edit, View};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -116,9 +118,33 @@ impl FoundAtStart<'_> {
         {
             ended = self.files.progress.get(&(task.id, there.me)).copied();
             after.task = Some(task);
+        } else if let Some(task) = self.forgotten_task(there, own, &after) {
+            let (node, status) = (there.me, DefragStatus::Stopped);
+            ended = Some(Progress { task: task.id, node, status, counts: Counts::default() });
+            after.task = self.task_with(&Task { status, ..task.clone() }, &after, false);
         }
         let changed = (after != *volume).then(|| Edit::PutVolume(Box::new(after)));
         changed.into_iter().chain(ended.map(Edit::PutProgress)).collect()
+    }
+
+    /// The volume's rebalance, if another node's files have told of it and stock's daemon would not run it here. That forgets a rebalance
+    /// at `stop`, except on nodes that are off or whose process has ended.
+    fn forgotten_task<'v>(
+        &self,
+        there: &View,
+        own: &Volume,
+        volume: &'v Volume,
+    ) -> Option<&'v Task> {
+        let task = volume.task.as_ref().filter(|it| it.is_from_files() && !it.over)?;
+        // Another task in the files says nothing of how this one has ended.
+        let is_other = |own: &Task| own.id != task.id && task.is_running();
+        (task.kind != TaskKind::RemoveBrick
+            && self.by_others.contains(&volume.name)
+            && !self.moving.contains(&volume.name)
+            && own.task.as_ref().filter(|own| !own.id.is_nil()).is_none_or(is_other)
+            && volume.nodes_of_task(task).contains(&there.me)
+            && !there.progress.contains_key(&(task.id, there.me)))
+        .then_some(task)
     }
 
     /// Whether stock's daemon has run here while the service's task of the volume was the last one, and has replaced or forgotten that.
@@ -133,7 +159,14 @@ impl FoundAtStart<'_> {
         use DefragStatus::{Complete, Failed, NotStarted};
         match &volume.task {
             Some(task) if task.id == own.id => (!task.over).then(|| match task.status {
-                NotStarted | Complete | Failed => Task {
+                // Stock's daemon notes no command on a node without bricks of the volume.
+                NotStarted => Task {
+                    status: DefragStatus::of_all(&[own.status]),
+                    kind: own.kind,
+                    command: own.command,
+                    ..task.clone()
+                },
+                Complete | Failed => Task {
                     status: DefragStatus::of_all(&[task.status, own.status]),
                     ..task.clone()
                 },
@@ -151,7 +184,7 @@ impl FoundAtStart<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Counts, LimitKind, PeerState, Progress, QuotaLimit};
+    use crate::model::{LimitKind, PeerState, QuotaLimit};
     use crate::supervise::sample;
     use DefragStatus::*;
 
@@ -172,15 +205,18 @@ mod tests {
     }
 
     fn check_with(moving: &[&str], own: DefragStatus, there: &View, want: &[&str]) {
+        assert_eq!(said(&with_task(5, own, own.is_final()), there, moving), want, "{own:?}");
+    }
+
+    fn said(files: &View, there: &View, moving: &[&str]) -> Vec<String> {
         let said = |edit: &Edit| match edit {
             Edit::PutVolume(volume) => format!("all {:?}", volume.task.as_ref().unwrap().status),
             Edit::PutProgress(progress) => format!("here {:?}", progress.status),
             other => panic!("{other:?}"),
         };
-        let (files, moving) =
-            (with_task(5, own, own.is_final()), moving.iter().map(|it| sample::name(it)).collect());
+        let moving = moving.iter().map(|it| sample::name(it)).collect();
         let edits = FoundAtStart {
-            files: &files,
+            files,
             written_names: &BTreeMap::new(),
             fsids: &BTreeMap::new(),
             served_by_stock: &BTreeMap::new(),
@@ -188,7 +224,7 @@ mod tests {
             by_others: &[sample::name("v")].into(),
         }
         .edits(there);
-        assert_eq!(edits.iter().map(said).collect::<Vec<_>>(), want, "{own:?}");
+        edits.iter().map(said).collect()
     }
 
     #[test]
@@ -200,6 +236,18 @@ mod tests {
         check(Started, &with_task(5, Stopped, false), &[]);
         // The node that has begun the pool has no brick of the volume.
         check(Started, &with_task(5, NotStarted, false), &["all Started"]);
+    }
+
+    #[test]
+    fn a_rebalance_that_stock_has_forgotten_here_is_stopped_here() {
+        let files = sample::view(vec![sample::volume("v", &["/a"])]);
+        let check = |there: &View, moving: &[&str], want: &[&str]| {
+            assert_eq!(said(&files, there, moving), want);
+        };
+        check(&with_task(5, Started, false), &[], &["here Stopped"]);
+        check(&with_task(5, Complete, false), &[], &["all Stopped", "here Stopped"]);
+        check(&with_task(5, Started, false), &["v"], &[]);
+        check(&with_task(5, Complete, true), &[], &[]);
     }
 
     /// The node that has begun the pool was off when it was started.

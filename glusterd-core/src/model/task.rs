@@ -80,6 +80,11 @@ impl Task {
         self.status == DefragStatus::Started && !self.over
     }
 
+    /// It was read from a node's files, which do not have the hash. A command never draws 0.
+    pub fn is_from_files(&self) -> bool {
+        self.commit_hash == 0
+    }
+
     /// A removal that was neither committed nor stopped.
     pub fn is_open_removal(&self) -> bool {
         self.kind == TaskKind::RemoveBrick && !self.over

@@ -247,6 +247,70 @@ fn a_removal_that_is_through_on_one_node_goes_on_on_the_other() {
     assert_eq!(runs(), runs_before, "the first node does not begin again");
 }
 
+/// A rebalance of stock's pool that lasts for minutes, on the nodes in `with_bricks`.
+fn with_slow_rebalance(with_bricks: &[usize], kind: &str) -> Field {
+    let field = Field::new(Plan::of(Backend::Etcd, 3));
+    start_stock(&field);
+    let bricks = Vec::from_iter(with_bricks.iter().map(|node| format!("node{node}:/srv/b/v")));
+    field.must(1, &format!("volume create v {}", bricks.join(" ")));
+    field.must(1, "volume set v debug.delay-gen posix delay-gen.delay-percentage 100 delay-gen.enable setxattr");
+    field.must(1, "volume set v delay-gen.delay-duration 5000000");
+    field.must(1, "volume start v");
+    field.must(2, &format!("volume rebalance v {kind}"));
+    field.until("it runs", SETTLE, |it| {
+        it.gluster(2, "volume rebalance v status").out.matches("in progress").count()
+            == with_bricks.len()
+    });
+    field
+}
+
+/// Exchanges the daemons. The first node's files begin the pool.
+fn take_over_from_first(field: &Field, running: &[usize]) {
+    running.iter().for_each(|node| field.node(*node).end("TERM"));
+    field.start(1);
+    field.must_soon(1, "volume set all cluster.server-quorum-ratio 51%");
+    field.each(&[2, 3], |node| field.start(node));
+    NODES.iter().for_each(|node| field.must_soon(*node, &format!("volume set v user.mark {node}")));
+}
+
+/// The files of the first node, which was off at the stop, say that it runs.
+#[test]
+fn a_rebalance_that_one_node_has_not_seen_stopped_does_not_start_on_the_others() {
+    let field = with_slow_rebalance(&NODES, "start");
+    field.kill(1);
+    must(field.node(1), "pkill -KILL -f 'process-name [r]ebalance'");
+    field.must_soon(2, "volume rebalance v stop");
+    let forgotten = "grep -q ^rebalance-id=0000 /var/lib/glusterd/vols/v/node_state.info && ! pgrep -f 'process-name [r]ebalance'";
+    field.until("the others have forgotten it", SETTLE, |it| {
+        [2, 3].iter().all(|node| it.node(*node).sh(forgotten).exit == 0)
+    });
+    let runs = || {
+        field.each(&[2, 3], |node| {
+            field.node(node).sh("grep -c 'Started running' /var/log/glusterfs/v-rebalance.log").out
+        })
+    };
+    let before = runs();
+    take_over_from_first(&field, &[2, 3]);
+    field.until("it has ended", SETTLE, |it| {
+        let status = it.gluster(1, "volume rebalance v status");
+        status.exit == 0 && !status.out.contains("in progress")
+    });
+    assert_eq!(runs(), before);
+    assert_eq!(field.must(1, "volume rebalance v status").matches("stopped").count(), 2);
+}
+
+/// Its files have the task without a command, with which a process would idle for ever.
+#[test]
+fn a_node_without_bricks_gives_a_rebalance_no_command() {
+    let field = with_slow_rebalance(&[2, 3], "fix-layout start");
+    field.each(&[2, 3], |node| field.kill(node));
+    field.each(&[2, 3], |node| must(field.node(node), "pkill -KILL -f 'process-name [r]ebalance'"));
+    take_over_from_first(&field, &[1]);
+    let commands = "grep -o 'rebalance-cmd=[0-9]*' /var/log/glusterfs/v-rebalance.log";
+    field.until("it runs again", SETTLE, |it| it.node(2).sh(commands).out.lines().count() > 1);
+    assert_eq!(field.node(2).sh(&format!("{commands} | sort -u")).out, "rebalance-cmd=4\n");
+}
+
 /// Stock's daemon tells a mount from `localhost` of other nodes, which that mount cannot reach; it never comes back.
 #[test]
 fn a_mount_that_loses_its_daemon_at_the_exchange_is_named() {
@@ -398,8 +462,7 @@ fn a_rejected_peer_takes_no_brick_out_of_a_volume() {
     let stock =
         |node: usize| field.node(node).sh("/usr/sbin/glusterd --pid-file=/run/glusterd.pid");
     let set = |node: usize, volume: &str, count: usize| {
-        let line = format!("volume set {volume} performance.io-thread-count {count}");
-        field.until(&line, SETTLE, |field| field.gluster(node, &line).exit == 0);
+        field.must_soon(node, &format!("volume set {volume} performance.io-thread-count {count}"));
     };
     field.must(1, "volume create v node1:/srv/b/v force");
     field.must(1, "volume start v");
