@@ -339,12 +339,16 @@ fn site(settings: &Settings, built_in_store: bool) -> NodeInfo {
 }
 
 fn announce(connections: &Connections, readers: Readers) {
-    let heals = |connection: &Connection| {
-        connection.facts().volname.is_some_and(|key| key.starts_with("shd/"))
+    let is_service = |connection: &Connection| {
+        connection.facts().volname.is_some_and(|key| {
+            key.starts_with("shd/") || ["gluster/bitd", "gluster/scrub"].contains(&&*key)
+        })
     };
     match readers {
-        Readers::Healers => connections.push_to(CallbackProc::FETCHSPEC, b"", heals),
-        Readers::Others => connections.push_to(CallbackProc::FETCHSPEC, b"", |one| !heals(one)),
+        Readers::Services => connections.push_to(CallbackProc::FETCHSPEC, b"", is_service),
+        Readers::Others => {
+            connections.push_to(CallbackProc::FETCHSPEC, b"", |one| !is_service(one))
+        }
         Readers::SnapshotLists => {
             connections.push_to(CallbackProc::GET_SNAPS, b"", Connection::only_listens)
         }

@@ -25,9 +25,9 @@ use tokio::time::Instant;
 /// Who reads volfiles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Readers {
-    /// Self-heal daemons. They are given graphs of another shape by `supervise`, and hear of new files when
-    /// that is done: one that exchanges its graph by itself as well heals half-way and stops.
-    Healers,
+    /// The daemons of healing and bitrot detection. `supervise` gives them graphs of another shape, and they hear of new files after that.
+    /// By exchanging its graph itself, a self-heal daemon stops half-way, and the others crash a brick that is switching detection on.
+    Services,
     Others,
     /// Those who show snapshots: which ones are active has changed, not a volfile.
     SnapshotLists,
@@ -48,8 +48,8 @@ pub struct Converger {
     mirror: Mirror,
     supervisor: Arc<Supervisor>,
     announce: Announce,
-    /// Whether self-heal daemons have not heard of the newest volfiles yet.
-    healers_wait: AtomicBool,
+    /// Whether [`Readers::Services`] have not heard of the newest volfiles yet.
+    services_wait: AtomicBool,
     progress: watch::Sender<NodeProgress>,
     /// Volumes with a worker, and the newest view it has yet to act on.
     busy: parking_lot::Mutex<BTreeMap<VolumeName, Option<Arc<View>>>>,
@@ -74,7 +74,7 @@ impl Converger {
             mirror,
             supervisor,
             announce,
-            healers_wait: AtomicBool::new(false),
+            services_wait: AtomicBool::new(false),
             progress: watch::Sender::default(),
             busy: Default::default(),
             held: Default::default(),
@@ -269,7 +269,7 @@ impl Converger {
             self.supervisor.notify_of_unwritten(&damage.path);
         }
         if report.changed_volfiles() && !is_held {
-            self.healers_wait.store(true, Ordering::Relaxed);
+            self.services_wait.store(true, Ordering::Relaxed);
             (self.announce)(Readers::Others);
         }
     }
@@ -302,8 +302,8 @@ impl Converger {
             self.removed.await_mounts(&self.supervisor, &view, &volume).await;
             let failures =
                 self.supervisor.converge(view.clone(), std::slice::from_ref(&volume)).await;
-            if self.healers_wait.swap(false, Ordering::Relaxed) {
-                (self.announce)(Readers::Healers);
+            if self.services_wait.swap(false, Ordering::Relaxed) {
+                (self.announce)(Readers::Services);
             }
             let mut failure = None;
             for one in failures {
@@ -343,7 +343,7 @@ impl Converger {
     pub fn announce_growth(&self, volume: &VolumeName, version: u32) {
         if self.held.release(volume, version) {
             (self.announce)(Readers::Others);
-            (self.announce)(Readers::Healers);
+            (self.announce)(Readers::Services);
         }
     }
 

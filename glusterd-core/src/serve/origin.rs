@@ -34,13 +34,15 @@ pub struct OtherEnd {
     pub origin: Origin,
     /// The user of this machine who holds it. `None`: it is on another one, or the kernel does not tell.
     pub user: Option<u32>,
+    /// The inode of that user's socket.
+    pub socket: Option<u64>,
     /// The address of this machine to which it has connected. `None` for the unix socket.
     pub called: Option<IpAddr>,
 }
 
 impl From<Origin> for OtherEnd {
     fn from(origin: Origin) -> OtherEnd {
-        OtherEnd { origin, user: None, called: None }
+        OtherEnd { origin, user: None, socket: None, called: None }
     }
 }
 
@@ -96,10 +98,10 @@ fn canonical(address: SocketAddr) -> SocketAddr {
 /// A kernel that does not tell whose connection it is must not keep bricks from their daemon.
 fn local(peer: SocketAddr, here: SocketAddr) -> OtherEnd {
     match owner(peer, here) {
-        Ok(Owner::User(uid)) => {
+        Ok(Owner::User { uid, socket }) => {
             let is_own = uid == 0 || uid == nix::unistd::geteuid().as_raw();
             let origin = if is_own { Origin::Own } else { Origin::Foreign };
-            OtherEnd { user: Some(uid), ..origin.into() }
+            OtherEnd { user: Some(uid), socket: Some(socket), ..origin.into() }
         }
         // It has hung up already. Whoever has something to say to us waits for the answer.
         Ok(Owner::Nobody) => Origin::Foreign.into(),
@@ -115,7 +117,7 @@ fn local(peer: SocketAddr, here: SocketAddr) -> OtherEnd {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Owner {
-    User(u32),
+    User { uid: u32, socket: u64 },
     Nobody,
 }
 
@@ -157,7 +159,7 @@ fn confirmed(
 fn listed(peer: SocketAddr, here: SocketAddr) -> io::Result<Owner> {
     let mut sockets = tcp_sockets()?.into_iter();
     Ok(match sockets.find(|socket| (socket.local, socket.remote) == (peer, here)) {
-        Some(socket) if socket.inode != 0 => Owner::User(socket.uid),
+        Some(socket) if socket.inode != 0 => Owner::User { uid: socket.uid, socket: socket.inode },
         _ => Owner::Nobody,
     })
 }
@@ -181,7 +183,11 @@ fn asked(peer: SocketAddr, here: SocketAddr) -> nix::Result<Owner> {
     let leads_here = answer[REMOTE_PORT_AT..][..2] == here.port().to_be_bytes();
     match (word(UID_AT), word(INODE_AT)) {
         (Some(uid), Some(inode)) if kind == SOCK_DIAG_BY_FAMILY => {
-            Ok(if leads_here && inode != 0 { Owner::User(uid) } else { Owner::Nobody })
+            Ok(if leads_here && inode != 0 {
+                Owner::User { uid, socket: inode.into() }
+            } else {
+                Owner::Nobody
+            })
         }
         // An error, a negative number behind the header.
         _ => {
@@ -222,6 +228,10 @@ mod tests {
     use crate::host::test_children::await_closed;
     use std::net::{TcpListener, TcpStream};
 
+    fn inode_of(stream: &TcpStream) -> u64 {
+        nix::sys::stat::fstat(stream).unwrap().st_ino
+    }
+
     #[test]
     fn the_kernel_knows_the_other_end() {
         for here in ["127.0.0.1:0", "127.3.4.5:0", "[::1]:0"] {
@@ -233,8 +243,13 @@ mod tests {
             let (ours, peer) = listener.accept().unwrap();
             let here = ours.local_addr().unwrap();
             let me = nix::unistd::geteuid().as_raw();
-            assert_eq!(owner(peer, here).unwrap(), Owner::User(me), "{peer} {here}");
-            let own = OtherEnd { user: Some(me), ..Origin::Own.into() };
+            let socket = inode_of(&stream);
+            assert_eq!(
+                owner(peer, here).unwrap(),
+                Owner::User { uid: me, socket },
+                "{peer} {here}"
+            );
+            let own = OtherEnd { user: Some(me), socket: Some(socket), ..Origin::Own.into() };
             assert_eq!(by_loopback(peer, here), own);
             drop(stream);
             await_closed(&peer.to_string(), || owner(peer, here).unwrap() == Owner::Nobody);
@@ -269,7 +284,11 @@ mod tests {
             let (peer, here) = (canonical(peer), canonical(ours.local_addr().unwrap()));
             for error in [ENOENT, EPROTONOSUPPORT] {
                 let found = confirmed(Err(error), &AtomicBool::new(false), peer, here);
-                assert_eq!(found.unwrap(), Owner::User(me), "{peer} {here}");
+                assert_eq!(
+                    found.unwrap(),
+                    Owner::User { uid: me, socket: inode_of(&stream) },
+                    "{peer} {here}"
+                );
             }
             drop(stream);
             let found = || confirmed(Err(ENOENT), &AtomicBool::new(false), peer, here);

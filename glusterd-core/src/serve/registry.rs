@@ -7,6 +7,7 @@
 //! client, xlators/mgmt/glusterd/src/glusterd-handshake.c:896-990.
 
 use super::origin::{Origin, OtherEnd};
+use crate::host::Host;
 use crate::model::Credentials;
 use crate::rpc::callback::CallbackProc;
 use crate::supervise::Turns;
@@ -77,6 +78,8 @@ struct Inner {
     login: Mutex<Option<Credentials>>,
     /// By the key of the volfile that is being fetched.
     fetches: Turns<String>,
+    /// By pid, for the processes that were looked at: whether it holds the other end.
+    holders: Mutex<BTreeMap<i32, bool>>,
     has_spoken: AtomicBool,
     callbacks: Mutex<VecDeque<(CallbackProc, Vec<u8>)>>,
     called: Notify,
@@ -96,6 +99,7 @@ impl Connection {
             facts: Mutex::default(),
             login: Mutex::default(),
             fetches: Turns::default(),
+            holders: Mutex::default(),
             has_spoken: AtomicBool::new(false),
             callbacks: Mutex::default(),
             called: Notify::new(),
@@ -123,6 +127,18 @@ impl Connection {
     /// The address of this machine to which it has connected. `None` for the unix socket.
     pub fn called(&self) -> Option<IpAddr> {
         self.0.other_end.called
+    }
+
+    /// Whether that process of this machine holds the other end; `false` also where the kernel does not tell. A process is looked at once,
+    /// since it may have many thousand descriptors.
+    pub async fn is_from_process(&self, host: &dyn Host, pid: i32) -> bool {
+        let Some(socket) = self.0.other_end.socket else { return false };
+        if let Some(known) = self.0.holders.lock().get(&pid) {
+            return *known;
+        }
+        let holds = host.holds_open(pid, &format!("socket:[{socket}]")).await;
+        self.0.holders.lock().insert(pid, holds);
+        holds
     }
 
     pub fn facts(&self) -> ClientFacts {

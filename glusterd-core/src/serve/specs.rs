@@ -19,7 +19,7 @@ use crate::mirror::Mirror;
 use crate::model::{NodeId, OP_VERSION_10, Release, Volume, VolumeSnapshot, daemon_port};
 use crate::rpc::Dict;
 use crate::store::View;
-use crate::supervise::volfile_ending;
+use crate::supervise::{former_processes, volfile_ending};
 use crate::volgen::{self, VolfileTarget};
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
@@ -323,6 +323,13 @@ impl VolfileSource for MirrorSpecs {
         let (target, mut text) = self.read_target(id, from, op_version_max).await?;
         let (_, pid_file) = self.locate(&target);
         if let Some((volume, brick)) = brick_of(&target) {
+            // A process asks for a brick that has left it if it could not free that, as with bitrot detection. It would take a changed
+            // text for a new graph, stall all its bricks for two seconds, and might crash. See docs/decisions/0175.
+            for pid in former_processes(&*self.host, volume, brick).await {
+                if from.is_from_process(&*self.host, pid).await {
+                    return None;
+                }
+            }
             text.extend(volfile_ending(&*self.host, volume, brick).await);
         }
         let is_quotad = matches!(target, VolfileTarget::Service(volgen::ServiceVolfile::Quotad));

@@ -101,21 +101,26 @@ impl Supervisor {
             self.host.process_of(&pid_file).await.is_some_and(|it| it.pid != running.pid);
         // Below a link this looks at the disk, which may hang.
         let is_open =
-            async || timeout(LOOK_PAUSE, self.has_open(&process, brick)).await == Ok(true);
+            async || timeout(FORMER_ATTACH_BOUND, self.has_open(&process, brick)).await == Ok(true);
         if !running.is_multiplexing || is_elsewhere || is_open().await {
             return Ok(());
         }
         let (supervisor, socket, own) = (self.clone(), running.socket.clone(), brick.clone());
         let mut answer = tokio::spawn(async move {
             // This call ends no brick, and waits for the lock that the process holds while it attaches one.
-            let call = ProcessCall::new(BrickProc::TERMINATE, NO_BRICK, Dict::new(), LATE_BOUND);
-            supervisor
-                .process_client
-                .call(&socket, call)
-                .await
-                .map_err(|error| error.to_string())?;
-            // The process may have read the two calls in another order.
+            let await_lock = async || {
+                let call =
+                    ProcessCall::new(BrickProc::TERMINATE, NO_BRICK, Dict::new(), LATE_BOUND);
+                supervisor
+                    .process_client
+                    .call(&socket, call)
+                    .await
+                    .map_err(|error| error.to_string())
+            };
+            await_lock().await?;
+            // The process may have read the two calls in another order, and be attaching the brick now.
             sleep(LOOK_PAUSE).await;
+            await_lock().await?;
             let is_attached = supervisor.has_open(&process, &own).await;
             is_attached.then_some(()).ok_or_else(|| "the brick was not attached".to_owned())
         });

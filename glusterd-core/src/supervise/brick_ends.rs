@@ -122,13 +122,14 @@ impl Supervisor {
     async fn signed_out(&self, name: &str, port: u16) {
         let mut gone = BTreeSet::new();
         for (key, record) in self.bricks.lock().iter_mut() {
-            if key.path == name && record.state.running().is_some_and(|live| live.port == port) {
+            let live = record.state.running().filter(|live| key.path == name && live.port == port);
+            if let Some(pid) = live.map(|live| live.pid) {
                 record.state = State::Dead;
-                gone.insert(record.pid_file.clone());
+                gone.insert((record.pid_file.clone(), pid));
             }
         }
-        for pid_file in gone {
-            process_memory::forget_brick(&*self.host, name).await;
+        for (pid_file, pid) in gone {
+            process_memory::note_left(&*self.host, name, pid).await;
             self.unlink(&pid_file).await;
             self.processes_changed();
         }

@@ -251,7 +251,11 @@ impl Supervisor {
         let is_shared = others > 0 || self.has_other_bricks(running).await;
         // A process that can be shared ends itself with its last brick: it alone knows of one that is being attached.
         if is_shared || graceful || running.is_multiplexing {
-            self.reload_before_detach(view, running).await;
+            if is_shared {
+                self.prepare_detach(view, Some(&key.volume), running).await;
+            } else {
+                self.reload_before_detach(view, running).await;
+            }
             match self.terminate(&key.path, running, graceful).await {
                 Ok(()) if is_shared => return Ok(()),
                 Ok(()) if self.host.exited(&running.reference(), Some(TERMINATE_BOUND)).await => {
@@ -272,7 +276,7 @@ impl Supervisor {
         process: &Running,
         graceful: bool,
     ) -> Result<(), String> {
-        process_memory::forget_brick(&*self.host, path).await;
+        process_memory::note_left(&*self.host, path, process.pid).await;
         let (procedure, nothing) = (BrickProc::TERMINATE, Dict::new());
         let mut call = ProcessCall::new(procedure, path, nothing, TERMINATE_BOUND);
         if graceful {
@@ -309,7 +313,7 @@ impl Supervisor {
         match self.running_brick(volume, brick).await {
             // A shared process may carry bricks that stay, so it is never killed; with its last brick it ends itself.
             Some(running) if running.is_multiplexing => {
-                self.reload_before_detach(view, &running).await;
+                self.prepare_detach(view, Some(&key.volume), &running).await;
                 match self.terminate(&key.path, &running, false).await {
                     Err(_)
                         if self.host.exited(&running.reference(), Some(TERMINATE_BOUND)).await =>

@@ -1,18 +1,74 @@
-//! Bricks whose shared process has crashed when another brick left it.
+//! A shared process can crash when a brick leaves it: what prevents that, and what becomes of its other bricks.
 //!
-//! A brick that has ended stays down, since somebody may have ended it on purpose. Here the stop of one brick has ended the others, so they
-//! are started again. Seen on 11.1, in `changelog`, 0.1 seconds after the process had answered the request to stop.
+//! Two threads free the brick's `changelog` at once if the bitrot daemon is still connected to it. See docs/decisions/0175.
+//! Facts: xlators/features/changelog/src/changelog.c:2016-2052 (v11.1).
+//!
+//! A brick that has ended stays down, since somebody may have ended it on purpose. After such a crash the stop of one brick has ended the
+//! others, so they are started again.
 
 use super::crash_report::has_crashed;
 use super::record::{BrickKey, Detach, Running, State};
+use super::service::{BITD, ServiceInstance, has_bitrot, wanted};
 use super::supervisor::Supervisor;
+use crate::model::VolumeName;
+use crate::store::View;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// A crash within this time after a stop counts as its consequence. It includes the writing of a core file.
 const CRASH_TIME: Duration = Duration::from_secs(60);
 
+const BITROT_DAEMON: ServiceInstance<'static> = ServiceInstance { kind: &BITD, volume: None };
+
 impl Supervisor {
+    /// To be called before a brick is asked to leave a process that goes on. `volume` is the brick's, where that is known.
+    /// Afterwards [`Supervisor::converge`] or [`Supervisor::resume_bitrot_daemon`] has to start the bitrot daemon again.
+    pub(super) async fn prepare_detach(
+        &self,
+        view: &View,
+        volume: Option<&VolumeName>,
+        process: &Running,
+    ) {
+        // The first look spares all other bricks the wait for the services. A daemon that is recorded as stopped may still be ending.
+        if self.may_be_followed(view, volume) {
+            let end = async {
+                let runs = self
+                    .service_record(BITROT_DAEMON)
+                    .is_none_or(|it| it.state.running().is_some());
+                if runs
+                    && self.may_be_followed(view, volume)
+                    && let Err(why) = self.end_service(view, BITROT_DAEMON).await
+                {
+                    tracing::warn!(why, "the bitrot daemon has not ended before a brick leaves");
+                }
+            };
+            self.serving.alone(end).await;
+        }
+        self.reload_before_detach(view, process).await;
+    }
+
+    /// Starts the bitrot daemon if [`Supervisor::prepare_detach`] has ended it. Failures are logged.
+    pub(super) async fn resume_bitrot_daemon(self: &Arc<Supervisor>, view: Arc<View>) {
+        let view = self.serving.newest().unwrap_or(view);
+        let is_stopped =
+            self.service_record(BITROT_DAEMON).is_some_and(|it| it.state == State::Stopped);
+        if is_stopped && !wanted(&view, BITROT_DAEMON).is_empty() {
+            self.serve(view).await;
+        }
+    }
+
+    /// Whether the bitrot daemon may be connected to a brick of the volume. One that a former daemon has left, or that has a volume
+    /// too many, is about to be replaced anyway.
+    fn may_be_followed(&self, view: &View, volume: Option<&VolumeName>) -> bool {
+        let Some(record) = self.service_record(BITROT_DAEMON) else { return true };
+        // The caller's view may be an earlier one than that by which the services go.
+        let wanted = wanted(self.serving.newest().as_deref().unwrap_or(view), BITROT_DAEMON);
+        let volume = volume.and_then(|name| view.volumes.get(name));
+        volume.is_some_and(|it| has_bitrot(it))
+            || record.stamp.iter().any(|(id, ..)| wanted.iter().all(|(it, ..)| it != id))
+    }
+
     /// To be called before the brick of `pid_file` is asked to leave its process.
     pub(super) async fn note_detach(&self, pid_file: &str) {
         let Some(process) = self.host.process_of(pid_file).await else { return };

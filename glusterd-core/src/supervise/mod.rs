@@ -75,6 +75,7 @@ pub use launch::{LaunchSettings, ValgrindTool};
 pub use lost_disk::{LOST_DISK, lost_disk};
 pub use newer_volumes::{MemberVolumes, VolumeBricks};
 pub use process_client::{ProcessCall, ProcessClient, SocketClient};
+pub use process_memory::former_processes;
 pub use rebalance::{COMMAND_STATUS, COMMAND_STOP, task_of};
 pub use record::{BrickKey, Running};
 pub use reload::volfile_ending;

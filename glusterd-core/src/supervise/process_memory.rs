@@ -9,12 +9,14 @@
 
 use super::start_notes::encryption_of;
 use crate::host::{Host, Process};
-use crate::model::{Volume, strip_dash_path};
+use crate::model::{Brick, Volume, strip_dash_path};
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use xxhash_rust::xxh64::xxh64;
 
 const NOTE_BYTES_MAX: u64 = 512;
+/// Before a pid, in the name of an empty file among those of a path: the brick has left that process.
+const LEFT: &str = "left-";
 
 fn top(host: &dyn Host) -> String {
     format!("{}/multiplexed", host.dirs().run)
@@ -37,9 +39,14 @@ fn brick_note(host: &dyn Host, path: &str) -> String {
     format!("{}/brick-{:016x}", top(host), xxh64(path.as_bytes(), 0))
 }
 
+fn left_note(host: &dyn Host, path: &str, pid: i32) -> String {
+    format!("{}/{LEFT}{pid}", path_folder(host, path))
+}
+
 /// Notes that the process `pid` carries the volume's brick at `path`.
 pub(super) async fn note(host: &dyn Host, volume: &Volume, path: &str, pid: i32) -> io::Result<()> {
     host.make_folder_of_root(&top(host)).await?;
+    host.unlink(&left_note(host, path, pid)).await?;
     for (folder, value) in needs(host, volume, path) {
         host.make_dirs(&folder).await?;
         host.write(&format!("{folder}/{pid}.{value}"), b"").await?;
@@ -48,7 +55,19 @@ pub(super) async fn note(host: &dyn Host, volume: &Volume, path: &str, pid: i32)
     host.write(&brick_note(host, path), text.as_bytes()).await
 }
 
-/// To be called before the brick at `path` is asked to leave its process, and when it has left by itself.
+/// To be called before the brick at `path` is asked to leave the process `pid`, and when it has left by itself.
+pub(super) async fn note_left(host: &dyn Host, path: &str, pid: i32) {
+    forget_brick(host, path).await;
+    match host.write(&left_note(host, path, pid), b"").await {
+        // Only the paths of shared processes have a folder.
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            tracing::warn!(path, %error, "a process may go on getting the volfile of a brick that has left it");
+        }
+        _ => {}
+    }
+}
+
+/// The brick at `path` is in no shared process any more.
 pub(super) async fn forget_brick(host: &dyn Host, path: &str) {
     if let Err(error) = host.unlink(&brick_note(host, path)).await {
         tracing::warn!(path, %error, "a brick that leaves its process is still noted there");
@@ -69,6 +88,20 @@ pub(super) async fn noted_process(host: &dyn Host, volume: &Volume, path: &str) 
     let text = host.text_of(&note, NOTE_BYTES_MAX).await;
     text.strip_suffix(&format!(" {} {}", volume.id, volume.name))?;
     host.process_of(&note).await
+}
+
+/// The shared processes that the brick has left. They may have ended. None if the notes cannot be read.
+pub async fn former_processes(host: &dyn Host, volume: &Volume, brick: &Brick) -> BTreeSet<i32> {
+    let names = host.list(&path_folder(host, &brick.path)).await.unwrap_or_default();
+    let mut pids: BTreeSet<i32> =
+        names.iter().filter_map(|name| name.strip_prefix(LEFT)?.parse().ok()).collect();
+    // The process may have kept the brick, or stock's daemon may have attached it there again.
+    if !pids.is_empty()
+        && let Some(present) = host.process_of(&host.dirs().brick_pid_file(volume, brick)).await
+    {
+        pids.remove(&present.pid);
+    }
+    pids
 }
 
 /// The processes that keep other values than the volume's brick at `path` needs. They may have ended.

@@ -36,13 +36,16 @@ impl Supervisor {
     ) -> Result<(), String> {
         let (supervisor, view) = (self.clone(), view.clone());
         in_own_task(async move {
-            let _turn = turn;
-            supervisor.stop_brick(&view, &key).await?;
-            supervisor.change_brick(&key, |record| {
-                record.state = State::Dead;
-                note(record);
-            });
-            Ok(())
+            let stopped = supervisor.stop_brick(&view, &key).await;
+            if stopped.is_ok() {
+                supervisor.change_brick(&key, |record| {
+                    record.state = State::Dead;
+                    note(record);
+                });
+            }
+            drop(turn);
+            supervisor.resume_bitrot_daemon(Arc::new(view)).await;
+            stopped
         })
         .await
     }

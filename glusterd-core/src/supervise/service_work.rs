@@ -27,6 +27,10 @@ fn key(service: ServiceInstance<'_>) -> ServiceKey {
 }
 
 impl Supervisor {
+    pub(super) fn service_record(&self, service: ServiceInstance<'_>) -> Option<ServiceRecord> {
+        self.services.lock().get(&key(service)).cloned()
+    }
+
     pub(super) async fn serve(self: &Arc<Supervisor>, view: Arc<View>) -> Arc<[Failure]> {
         let work = async |view: Arc<View>| {
             let mut failures = self.converge_shd(&view).await;
@@ -87,7 +91,7 @@ impl Supervisor {
         view: &Arc<View>,
         service: ServiceInstance<'_>,
     ) -> bool {
-        let dead = self.services.lock().get(&key(service)).cloned();
+        let dead = self.service_record(service);
         let dead = dead.filter(|it| it.state == State::Dead && it.stamp == wanted(view, service));
         let Some(ServiceRecord { stamp, topology, .. }) = dead else { return false };
         let (name, volume) = (service.kind.name, service.volume);
@@ -134,7 +138,7 @@ impl Supervisor {
                 topology(&text.map_err(|err| format!("{volfile}: {err}"))?)
             }
         };
-        let record = self.services.lock().get(&key(service)).cloned();
+        let record = self.service_record(service);
         match decide(service.kind.scope, &stamp, shape, record.as_ref()) {
             ServiceMove::Nothing => Ok(()),
             ServiceMove::Note => {
@@ -143,10 +147,10 @@ impl Supervisor {
                 }
                 Ok(())
             }
-            ServiceMove::Stop => self.stop_service(view, service, record).await,
+            ServiceMove::Stop => self.stop_service(view, service).await,
             step => {
                 if step == ServiceMove::Replace {
-                    self.end_service(view, service, record.as_ref()).await?;
+                    self.end_service(view, service).await?;
                 }
                 let found = match step {
                     ServiceMove::Adopt => self.running_service(view, service).await,
@@ -217,13 +221,8 @@ impl Supervisor {
         self.running_of(&pid_file, of_stock.socket(dirs, view.me)).await
     }
 
-    async fn stop_service(
-        &self,
-        view: &View,
-        service: ServiceInstance<'_>,
-        record: Option<ServiceRecord>,
-    ) -> Result<(), String> {
-        self.end_service(view, service, record.as_ref()).await?;
+    async fn stop_service(&self, view: &View, service: ServiceInstance<'_>) -> Result<(), String> {
+        self.end_service(view, service).await?;
         let pid_file = service.pid_file(self.host.dirs());
         let gone = service.volume.is_some_and(|name| view.volume(name).is_none());
         let stopped =
@@ -239,13 +238,12 @@ impl Supervisor {
     }
 
     /// Ends the recorded process, or one that an earlier daemon left, and takes its files away.
-    async fn end_service(
+    pub(super) async fn end_service(
         &self,
         view: &View,
         service: ServiceInstance<'_>,
-        record: Option<&ServiceRecord>,
     ) -> Result<(), String> {
-        let known = record.and_then(|record| record.state.running().cloned());
+        let known = self.service_record(service).and_then(|record| record.state.running().cloned());
         let running = match known {
             Some(running) => Some(running),
             None => self.running_service(view, service).await,

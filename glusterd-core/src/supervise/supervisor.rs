@@ -229,6 +229,10 @@ impl Supervisor {
             some => some.iter().cloned().collect(),
         };
         let each = names.into_iter().map(async |name| {
+            // Workers follow a brick's changelog as the bitrot daemon does, so they end first (`detach_crashes`). The second call tells of failures.
+            if view.volumes.get(&name).is_some_and(|it| !it.is_started() && it.is_replicating()) {
+                self.converge_sessions(&view, &name).await;
+            }
             let mut failures = self.converge_bricks(&view, &name).await;
             failures.extend(self.converge_rebalance(&view, &name).await);
             failures.extend(self.converge_sessions(&view, &name).await);

@@ -253,6 +253,7 @@ fn clients_get_the_port_of_the_process_that_has_the_brick_now() {
     }
     let ask = "print([port_of(f'node{n}', f'/srv/b/{v}') for n in (1, 2, 3) for v in 'amz'])";
     let ports = network::must(&field.client, ask);
+    assert!(!ports.contains(" 0,"), "a brick is down: {ports}\n{}", field.logs());
     field.each(&[1, 2, 3], |node| {
         field.kill(node);
         field.start(node);
@@ -261,6 +262,63 @@ fn clients_get_the_port_of_the_process_that_has_the_brick_now() {
     // The processes connect every three seconds.
     std::thread::sleep(Duration::from_secs(6));
     assert_eq!(network::must(&field.client, ask), ports);
+}
+
+/// On 11 the process crashed at a third of the stops while the bitrot daemon was still connected to the brick.
+#[test]
+fn bricks_with_bitrot_detection_leave_a_process_without_ending_it() {
+    let volumes = ["a", "b", "c", "d", "e", "v"];
+    let field = multiplexed(&volumes);
+    // Two bricks leave at once.
+    field.must(1, "volume add-brick b node{1,2,3}:/srv/b/b2 force");
+    for name in volumes {
+        field.must(1, &format!("volume bitrot {name} enable"));
+    }
+    field.mount("v");
+    let (ran, writer) = (bricks(&field), Writer::begin(&field.client));
+    let stops = ["a", "b", "c", "d"].map(|name| format!("volume stop {name}"));
+    for stop in
+        stops.iter().map(String::as_str).chain(["volume reset-brick e node2:/srv/b/e start"])
+    {
+        // The bitrot daemon connects to a brick's changelog some seconds after its start.
+        std::thread::sleep(Duration::from_secs(6));
+        field.must(1, stop);
+    }
+    writer.end(&field.client);
+    assert_eq!(bricks(&field), ran);
+    let signers =
+        field.each(&[1, 2, 3], |node| field.node(node).sh("pgrep -fc 'process-name [b]itd'").out);
+    assert_eq!(signers, ["1\n"; 3]);
+}
+
+/// The process goes on asking for the volfile of such a brick, and would build a second server from a changed one.
+#[test]
+fn a_process_gets_no_volfile_of_a_brick_with_bitrot_detection_that_has_left_it() {
+    let field = multiplexed(&["a", "v", "z"]);
+    for name in ["a", "v", "z"] {
+        field.must(1, &format!("volume bitrot {name} enable"));
+    }
+    field.mount("v");
+    let writer = Writer::begin(&field.client);
+    // The bitrot daemon connects to a brick's changelog some seconds after its start.
+    std::thread::sleep(Duration::from_secs(6));
+    for name in ["a", "z"] {
+        field.must(1, &format!("volume stop {name}"));
+        change(&field, name, 8);
+    }
+    field.must(1, "volume start a");
+    field.kill(2);
+    field.start(2);
+    await_pool(&field);
+    field.must_soon(2, "volume set a features.read-only on");
+    must(&field.client, "mkdir /run/a && mount -t glusterfs node1:/a /run/a");
+    field.client.until("the new processes have their volfiles", SETTLE, |it| {
+        it.sh("for n in $(seq 30); do mktemp -p /run/a; done").out.is_empty()
+    });
+    writer.end(&field.client);
+    let new_graphs =
+        "grep -h -E 'binding to .* failed|signal received' /var/log/glusterfs/bricks/*";
+    assert_eq!(field.each(&[1, 2, 3], |node| field.node(node).sh(new_graphs).out), [""; 3]);
 }
 
 /// The process listens at the socket of the brick that it was started for.
@@ -285,6 +343,7 @@ fn a_brick_that_has_left_a_shared_process_does_not_take_its_socket() {
     let sockets =
         field.node(2).sh("pgrep -ax glusterfsd | grep -o -- '-S [^ ]*' | sort | uniq -d").out;
     assert_eq!(sockets, "");
+    field.must_soon(1, "volume set c user.mark 1");
     field.must(1, "volume stop b");
     field.until("the brick has left", SETTLE, |it| servers_of(it, 2, "b") == 0);
 }
@@ -300,7 +359,7 @@ fn a_brick_gets_no_second_process_if_its_daemon_restarts_beside_one_that_stalls(
         scope.spawn(|| field.gluster(1, "volume start w force"));
         node.until("the process is asked", SETTLE, |it| {
             it.sh("ss -xlH | awk '$3 > 0' | grep -q gluster").exit == 0
-                && it.sh("grep -qx status=1 /var/lib/glusterd/vols/w/info").exit == 0
+                && it.sh("grep -qs ' w$' /run/gluster/multiplexed/brick-*").exit == 0
         });
         std::thread::sleep(Duration::from_secs(3));
         field.kill(2);
