@@ -64,7 +64,7 @@ impl Supervisor {
         let in_time = timeout(ATTACH_BOUND, &mut answer).await;
         if let Ok(Ok(Err(why))) = &in_time {
             tracing::warn!(path = brick.path, why, "attach failed, starting a process");
-            process_memory::forget_brick(&*self.host, &brick.path).await;
+            process_memory::note_left(&*self.host, &brick.path, running.pid).await;
             return Ok(None);
         }
         self.name_in_pid_file(pid_file, &running).await;
@@ -228,6 +228,7 @@ impl Supervisor {
                 Err(why) => self.note_unanswered_stop(&key, &process, &pid_file, &why),
             }
         } else if !is_attached {
+            process_memory::note_left(&*self.host, &key.path, process.pid).await;
             self.unlink(&pid_file).await;
         }
         self.unanswered_attaches.lock().remove(&key.path);

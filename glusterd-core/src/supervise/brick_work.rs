@@ -20,6 +20,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const TERMINATE_BOUND: Duration = Duration::from_secs(10);
+/// A process that has closed its socket is gone by then.
+const EXIT_BOUND: Duration = Duration::from_secs(1);
 
 impl Supervisor {
     /// Brings the bricks of one volume in line. Returns what failed.
@@ -251,7 +253,8 @@ impl Supervisor {
         let is_shared = others > 0 || self.has_other_bricks(running).await;
         // A process that can be shared ends itself with its last brick: it alone knows of one that is being attached.
         if is_shared || graceful || running.is_multiplexing {
-            if is_shared {
+            // Bricks that are recorded as stopped may still be leaving the process.
+            if is_shared || running.is_multiplexing {
                 self.prepare_detach(view, Some(&key.volume), running).await;
             } else {
                 self.reload_before_detach(view, running).await;
@@ -263,7 +266,11 @@ impl Supervisor {
                 }
                 Ok(()) if self.has_other_bricks(running).await => return Ok(()),
                 Ok(()) => {}
-                Err(why) if is_shared => return Err(why),
+                // A brick that has left side by side with this one may have ended the process.
+                Err(why) if is_shared => {
+                    let has_ended = self.host.exited(&running.reference(), Some(EXIT_BOUND)).await;
+                    return if has_ended { Ok(()) } else { Err(why) };
+                }
                 Err(why) => tracing::warn!(path = key.path, why, "no graceful end"),
             }
         }

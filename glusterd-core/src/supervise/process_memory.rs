@@ -55,7 +55,7 @@ pub(super) async fn note(host: &dyn Host, volume: &Volume, path: &str, pid: i32)
     host.write(&brick_note(host, path), text.as_bytes()).await
 }
 
-/// To be called before the brick at `path` is asked to leave the process `pid`, and when it has left by itself.
+/// To be called before the brick at `path` is asked to leave the process `pid`, when it has left by itself, and when the process has not taken it.
 pub(super) async fn note_left(host: &dyn Host, path: &str, pid: i32) {
     forget_brick(host, path).await;
     match host.write(&left_note(host, path, pid), b"").await {
