@@ -230,7 +230,7 @@ pub async fn find_silent_thin_arbiter(
 /// For a removal that makes `after` of `volume`.
 ///
 /// # Errors
-/// A set with mounts has a quorum now, and those of its copies that stay have none; or they are too few ever to have one.
+/// A set with mounts has a quorum now, and those of its copies that stay, and that its mounts reach, have none; or they are too few ever to have one.
 pub async fn refuse_quorum_of_fewer(
     cx: &PlanContext<'_>,
     volume: &Volume,
@@ -243,15 +243,28 @@ pub async fn refuse_quorum_of_fewer(
     let runs = |brick: &Brick| status.is_online(brick) == Some(true);
     refuse_unreachable_quorum(volume, after)?;
     let name = &volume.name;
-    for (now, then) in
-        volume.bricks.chunks(volume.layout.leaf()).zip(after.bricks.chunks(after.layout.leaf()))
-    {
-        let loses = takes_writes(volume, now, runs) && !takes_writes(after, then, runs);
-        let Some(brick) = now.iter().find(|brick| loses && runs(brick)) else { continue };
-        if has_mounts(cx, volume, brick).await {
+    let leaf = volume.layout.leaf();
+    let sets = volume.bricks.chunks(leaf).zip(after.bricks.chunks(after.layout.leaf()));
+    for (set, (now, then)) in sets.enumerate().filter(|(_, it)| takes_writes(volume, it.0, runs)) {
+        let remedy = if takes_writes(after, then, runs) {
+            let leaves = |it: &Brick| runs(it) && then.iter().all(|stays| stays.id != it.id);
+            let Some(at) = now.iter().position(leaves) else { continue };
+            let unreached = bricks_lacking_mounts(cx, volume, set * leaf + at).await;
+            if takes_writes(after, then, |it| runs(it) && !unreached.contains(&it.id)) {
+                continue;
+            }
+            format!(
+                "Some mounts have no connection to one of them, as 'gluster volume status {name} clients' shows: let them reach it"
+            )
+        } else {
+            format!("Start those that are down (gluster volume start {name} force)")
+        };
+        // A brick behind a firewall has no mounts while the others have some.
+        let looks = now.iter().filter(|it| runs(it)).map(|it| has_mounts(cx, volume, it));
+        if futures_util::future::join_all(looks).await.contains(&true) {
             return Err(Refusal::staged(format!(
-                "The bricks {} would have no quorum, and mounts would fail. Start those that are down (gluster volume start {name} \
-                 force), or do without a quorum: gluster volume set {name} cluster.quorum-type none",
+                "The bricks {} would have no quorum, and mounts would fail. {remedy}, or do without a quorum: gluster volume set \
+                 {name} cluster.quorum-type none",
                 specs(&Vec::from_iter(then))
             )));
         }

@@ -18,16 +18,16 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Mounts that have just heard of a brick, or have lost one, connect within this time.
-const CONNECT_TIME: Duration = Duration::from_secs(15);
+pub(super) const CONNECT_TIME: Duration = Duration::from_secs(15);
 /// A mount notices within this time that its server's address has moved to another machine, and connects anew.
 const RECONNECT_TIME: Duration = Duration::from_secs(30);
 /// Mounts, bricks and daemons give up a connection within this time on which nothing arrives any more.
 const SILENCE_TIME: Duration = Duration::from_secs(45);
 /// A mount tries every three seconds to reach a brick.
 const NEW_BRICK_TIME: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_millis(500);
+pub(super) const PAUSE: Duration = Duration::from_millis(500);
 /// A refusal names so many machines.
-const NAMED_MAX: usize = 5;
+pub(super) const NAMED_MAX: usize = 5;
 
 pub const FORCE_GOES_ON: &str = "'force' goes on without them.";
 
@@ -147,7 +147,7 @@ pub async fn bricks_lacking_mounts(
 }
 
 /// A brick sees the containers of its own node without their address translation. So only an address counts that a further brick sees
-/// too, and each one that this brick alone sees makes up for one.
+/// too, or that of a mount while the brick has none; and each one that this brick alone sees makes up for one.
 fn lacking_mounts(
     volume: &Volume,
     at: usize,
@@ -163,7 +163,7 @@ fn lacking_mounts(
             && staying.iter().filter(|(_, it)| it.contains(*address)).count() == 1
     };
     let lacks = |own: &BTreeSet<String>| {
-        leaving.difference(own).filter(|it| is_shared(it)).count()
+        leaving.difference(own).filter(|it| own.is_empty() || is_shared(it)).count()
             > own.iter().filter(is_unique).count()
     };
     staying.iter().filter(|(_, own)| lacks(own)).map(|(id, _)| (*id).clone()).collect()
@@ -331,7 +331,7 @@ fn drop_strangers(served: &mut BTreeSet<String>, mounts: &BTreeMap<NodeId, Mount
 }
 
 /// Nodes that do not answer are taken out of `nodes`: each further look would wait as long again for them.
-async fn mounts_at_bricks(
+pub(super) async fn mounts_at_bricks(
     cx: &PlanContext<'_>,
     volume: &Volume,
     nodes: &mut Vec<NodeId>,
@@ -473,6 +473,7 @@ mod tests {
         };
         check(["x y", "x y", "x"], 1);
         check(["x", "x", ""], 1);
+        check(["x", "", ""], 2);
         // Containers on the node of the first brick, and on that of the last one.
         check(["c1 c2", "node", "node"], 0);
         check(["node", "node", "c1"], 0);

@@ -68,6 +68,7 @@ mod state_text;
 mod stats;
 mod status;
 mod status_rows;
+mod staying_sets;
 mod stop;
 mod stopped_copy;
 mod sync;

@@ -18,6 +18,7 @@ use super::missing_mounts::{
 use super::motion::{new_task, refuse_possible_task, refuse_unfit_clients};
 use super::remove_layout::{Leaving, layout_after, leaving};
 use super::replication::{refuse_renumbered_locks, refuse_while_replicating};
+use super::staying_sets::refuse_unreached_sets;
 use super::thin_arbiter::refuse_lost_votes;
 use super::unmoved_files::refuse_unmoved_files;
 use crate::model::{Brick, DefragStatus, Kind, Progress, Refusal, Task, TaskKind, Volume};
@@ -295,15 +296,7 @@ impl Operation for RemoveBrick {
                 for (text, at) in self.bricks.iter().zip(&leaving.positions) {
                     refuse_absent_node(cx.view, &volume.bricks[*at], text)?;
                 }
-                // Mounts that are waited for can still put files on the leaving bricks. The way around this refusal would switch
-                // the checks for such files off, so it comes last.
-                let cut_off = match refuse_cut_off_mounts(cx, volume, Some(FORCE_GOES_ON)).await {
-                    Ok(()) => refuse_mounts_of_absent_member(cx, volume).await,
-                    refused => refused,
-                };
-                refuse_unmoved_files(cx, volume, &leaving.positions).await?;
-                refuse_lost_attributes(cx, volume, &leaving.positions).await?;
-                cut_off?;
+                refuse_losses(cx, volume, &leaving.positions).await?;
                 refuse_lost_votes(cx, volume, &leaving.positions).await?;
                 self.remove(volume, &leaving)
             }
@@ -331,4 +324,23 @@ impl Operation for RemoveBrick {
         let hooks = Some(CommandHooks::plain("remove-brick", &volume.name));
         Ok(Some(Commit { hooks, ..Commit::next_version(after) }))
     }
+}
+
+/// For `commit`: the bricks at `positions` have what no other has, or mounts would be left without their files.
+async fn refuse_losses(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    positions: &[usize],
+) -> Result<(), Refusal> {
+    // Mounts that are waited for can still put files on the leaving bricks. The way around these refusals would switch
+    // the checks for such files off, so they come last.
+    let of_mounts = async {
+        refuse_cut_off_mounts(cx, volume, Some(FORCE_GOES_ON)).await?;
+        refuse_mounts_of_absent_member(cx, volume).await?;
+        refuse_unreached_sets(cx, volume, positions).await
+    };
+    let of_mounts = of_mounts.await;
+    refuse_unmoved_files(cx, volume, positions).await?;
+    refuse_lost_attributes(cx, volume, positions).await?;
+    of_mounts
 }

@@ -254,6 +254,31 @@ fn no_file_moves_to_a_brick_that_a_mount_has_not_heard_of() {
     assert_eq!(readable(), "40\n");
 }
 
+/// The mount keeps its daemon, and the clients' firewall does not pass the new brick.
+#[test]
+fn no_removal_is_committed_while_a_mount_reaches_only_the_leaving_brick() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node1:/srv/b/v force");
+    field.must(1, "volume start v");
+    let write = "glusterfs -s node1 --volfile-id v /mnt/m && for n in $(seq 40); do echo x > /mnt/m/f$n; done";
+    assert_eq!(field.client.sh(write).exit, 0);
+    field.cut_off_from_client(2);
+    field.must(1, "volume add-brick v node2:/srv/b/v force");
+    let remove = |step: &str| format!("volume remove-brick v node1:/srv/b/v {step}");
+    field.must(1, &remove("start"));
+    field.until("the files have moved", SETTLE, |field| {
+        field.gluster(1, &remove("status")).out.contains("completed")
+    });
+    let refused = field.gluster(1, &remove("commit"));
+    let is_named = refused.err.contains("no connection to the brick node2:/srv/b/v");
+    assert!(refused.exit != 0 && is_named, "{refused:?}");
+    field.heal();
+    field.must_soon(1, &remove("commit"));
+    field.until("the mount has its files", SETTLE, |field| {
+        field.client.sh("cat /mnt/m/f* | wc -l").out == "40\n"
+    });
+}
+
 #[test]
 fn no_brick_is_replaced_that_a_mount_would_go_on_writing_to() {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);

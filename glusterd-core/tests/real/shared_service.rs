@@ -327,6 +327,26 @@ fn bricks_that_mounts_cannot_reach_are_not_relied_on() {
     must(&field.client, "echo x >> /mnt/m/probe");
 }
 
+/// Of two copies the first one makes the quorum.
+#[test]
+fn no_copy_is_removed_that_mounts_need_beside_one_that_they_cannot_reach() {
+    let field = pool(Backend::Etcd);
+    field.must(1, "volume set a cluster.quorum-type auto");
+    field.cut_off_from_client(1);
+    must(
+        &field.client,
+        "umount -l /mnt/m && mount -t glusterfs node2:/a /mnt/m && echo x >> /mnt/m/probe",
+    );
+    field.until("the first brick has lost the mount", SETTLE, |field| {
+        !field.must(1, "volume status a node1:/srv/b/a clients").contains("10.9.200.")
+    });
+    let told = field.gluster(2, "volume remove-brick a replica 2 node3:/srv/b/a force");
+    assert!(told.exit != 0 && told.err.contains("no connection to one of them"), "{told:?}");
+    must(&field.client, "echo x >> /mnt/m/probe");
+    field.must(2, "volume remove-brick a replica 2 node1:/srv/b/a force");
+    must(&field.client, "echo x >> /mnt/m/probe");
+}
+
 #[test]
 fn a_node_with_a_brick_of_the_service_is_not_detached_unasked() {
     let field = Field::pool(Plan::of(Backend::Gluster, 4), 4);
