@@ -35,11 +35,11 @@ impl Mirror {
         has_info && load_volume(&folder, name).is_err()
     }
 
-    /// The note is flushed behind the answer to a command: a power cut before that can leave it empty. One that cannot be read is
+    /// The note is flushed behind the answer to a command: a power cut before that can leave it empty, or with zeros. One that cannot be read is
     /// lost too.
     pub(super) fn is_note_lost(&self) -> bool {
         match fs::read(self.work.join(NOTE)) {
-            Ok(text) => text.is_empty(),
+            Ok(text) => text.is_empty() || text.contains(&0),
             Err(error) => error.kind() != io::ErrorKind::NotFound,
         }
     }

@@ -168,6 +168,8 @@ impl Mirror {
                 self.work.join("geo-replication").join(session.secondary.folder(&volume.name));
             let mut read = |name: &str| match disk::read_bytes(&folder.join(name)) {
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => Some(String::new()),
+                // A power cut leaves zeros where the text had not reached the disk.
+                Ok(text) if text.contains(&0) => Some(String::new()),
                 read => report.note(&folder.join(name), read).map(|it| utf8_or_latin1(&it)),
             };
             let (status, conf) = (read("monitor.status").unwrap_or_default(), read("gsyncd.conf"));
@@ -341,6 +343,11 @@ mod tests {
         std::fs::write(&noted, note(&volume.sessions[0], &volume.sessions[0])).unwrap();
         std::fs::write(&conf, "").unwrap();
         assert_eq!(load(&mut volume), (false, 0), "a power cut has emptied them");
+        std::fs::write(&conf, [0; 60]).unwrap();
+        assert_eq!(load(&mut volume), (false, 0), "or has left zeros");
+        std::fs::remove_file(&noted).unwrap();
+        assert_eq!(load(&mut volume), (false, 1), "in stock's file");
+        std::fs::write(&noted, "").unwrap();
         for file in [Path::new(&noted), &conf] {
             std::fs::remove_file(file).unwrap();
         }

@@ -234,12 +234,14 @@ fn emptied_files_are_no_changes() {
     has_both(&pool);
     done(set(&pool, 0, "v", "32MB"));
     pool.settle();
-    pool.kill(1);
-    done(set(&pool, 0, "v", "16MB"));
-    fs::write(pool.nodes[1].work().join("coordination/mirror.info"), "").unwrap();
-    pool.start(1);
-    assert_eq!(asked(&pool, 1), None);
-    has_both(&pool);
+    for (size, left) in [("16MB", ""), ("8MB", "\0\0\0\0")] {
+        pool.kill(1);
+        done(set(&pool, 0, "v", size));
+        fs::write(pool.nodes[1].work().join("coordination/mirror.info"), left).unwrap();
+        pool.start(1);
+        assert_eq!(asked(&pool, 1), None);
+        has_both(&pool);
+    }
 }
 
 /// A node with the address of an empty service begins no second pool there, unless it is told to.
