@@ -68,15 +68,17 @@ impl Takeover {
         Ok(Some(done.map_or_else(|instead| instead, |()| Attempt::Done)))
     }
 
-    /// A member whose uuid was written back goes on from what its files have noted. `false`: the service has not answered yet.
+    /// A member whose uuid was written back, or whose `pool.info` is damaged, goes on from what its files have noted. `false`: the service has not answered yet.
     pub(super) async fn settle_noted_pool(&mut self) -> bool {
-        let Some((pool, generation)) = self.identity.noted_by_other else { return true };
+        let Some((pool, generation)) = self.identity.unconfirmed_pool else { return true };
         let Some(versioned) = self.versioned_view().await else { return false };
+        // The service may also lack the node there because it was set back to before its probe.
+        self.lineage.pool = pool;
         if versioned.pool == pool {
             self.identity = Identity { pool, generation, ..self.identity };
-            (self.lineage.pool, self.lineage.noted) = (pool, generation);
+            self.lineage.noted = generation;
         }
-        self.identity.noted_by_other = None;
+        self.identity.unconfirmed_pool = None;
         true
     }
 
@@ -115,7 +117,22 @@ impl Takeover {
 
     /// What keeps this node from beginning a pool by its files, unless an administrator says so. Others may begin it.
     pub(super) async fn against_beginning(&self) -> Option<Question> {
-        self.used_elsewhere().await.or_else(|| self.damaged()).or_else(|| self.without_peers())
+        let question = self.used_elsewhere().await.or_else(|| self.damaged());
+        question.or_else(|| self.without_peers()).or_else(|| self.without_op_version())
+    }
+
+    /// The pool would get another op-version than its other nodes have, and a higher one cannot be lowered.
+    fn without_op_version(&self) -> Option<Question> {
+        let files = &self.loaded.view;
+        let is_shared = files.others().next().is_some() && !files.volumes.is_empty();
+        (is_shared && self.identity.op_version.is_none()).then(|| Question::Unknown {
+            why: format!(
+                "{}/glusterd.info has lost the pool's op-version, and a pool that begins here would have {}. Let the other nodes \
+                 begin it, or put their line operating-version= in the place of all lines but UUID=, and restart glusterd.",
+                self.lineage.host.dirs().work,
+                files.op_version()
+            ),
+        })
     }
 
     /// The node would have volumes to itself that others go on changing. Stock's daemon does not start with such files.

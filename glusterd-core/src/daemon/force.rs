@@ -14,8 +14,8 @@ use crate::membership::{
     CallingEnd, gone_on, in_other_store, noted_node, noted_pool, running_peers,
 };
 use crate::mirror::Mirror;
-use crate::store::View;
 use crate::store::transfer::{Records, note_forced_store};
+use crate::store::{View, pool_of};
 use anyhow::{Context, bail, ensure};
 use backend_local::{ForcedStore, StoreMember, preview_new_quorum};
 use std::fmt::Write;
@@ -156,9 +156,16 @@ pub async fn force_new_quorum(
 
 /// Nodes that come over see by that what they have changed meanwhile. Returns what to tell of removals of bricks.
 async fn note_in_records(settings: &Settings, open: OpenUrl) -> anyhow::Result<String> {
-    let Some(pool) = noted_pool(&machine(settings)).await else { return Ok(String::new()) };
+    let host = machine(settings);
+    let (node, noted) = (noted_node(&host).await, noted_pool(&host).await);
     let store = open(settings.clone(), settings.coordinator.url.clone()).await?;
     let written = async {
+        // The notes may be damaged, and the node goes by this record at its start.
+        let recorded = match node {
+            Some(node) => pool_of(&*store, node).await?,
+            None => None,
+        };
+        let Some(pool) = recorded.or(noted) else { return Ok(String::new()) };
         note_forced_store(&*store, pool).await?;
         let mut records = Records::read(&*store, pool).await?;
         note_forced_quorum(&mut records);

@@ -7,18 +7,14 @@ use super::differences::{difference, risk_of_deletion, risks};
 use super::reconcile::{taken_options, taken_volume};
 use crate::boot::Side;
 use crate::host::Host;
-use crate::membership::IdentityFiles;
+use crate::membership::{IdentityFiles, note_change, noted_change};
 use crate::mirror::{Loaded, beside_info, options_state, text, volume_state};
 use crate::model::{FileState, Global, Volume, VolumeName, VolumeSnapshot};
 use crate::store::transfer::{UNFINISHED, generation};
-use crate::store::{
-    Edit, Generation, GenerationId, LastChange, Outdated, Pool, Store, VersionedView, View,
-};
+use crate::store::{Edit, Generation, GenerationId, Outdated, Pool, Store, VersionedView, View};
 use coord_api::{ErrorKind, Result, without_parameters};
 use std::sync::Arc;
-use uuid::Uuid;
 
-const LAST_CHANGE_BYTES_MAX: u64 = 1 << 10;
 const ONLY_HERE: &str = "only in this node's files: 'keep service' deletes it";
 const ONLY_THERE: &str = "only in the coordination service: 'keep files' deletes it";
 
@@ -173,8 +169,7 @@ impl Lineage {
             }
             let change = (pool.0, versioned.last_change);
             if written_change != Some(change) {
-                let text = serde_json::to_vec(&change).expect("numbers and ids");
-                match self.host.write_synced(&last_change_file(&*self.host), &text).await {
+                match note_change(&*self.host, pool, versioned.last_change).await {
                     Ok(()) => written_change = Some(change),
                     // A node that nobody knows yet has no folder for its notes.
                     Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
@@ -211,17 +206,6 @@ impl Lineage {
             tracing::warn!(%error, "the generation of the configuration is not written down");
         }
     }
-}
-
-fn last_change_file(host: &dyn Host) -> String {
-    format!("{}/coordination/last-change", host.dirs().work)
-}
-
-/// The last change of `pool` that this node has followed.
-pub(super) async fn noted_change(host: &dyn Host, pool: Pool) -> Option<LastChange> {
-    let text = host.text_of(&last_change_file(host), LAST_CHANGE_BYTES_MAX).await;
-    let (noted_pool, change) = serde_json::from_str::<(Uuid, LastChange)>(&text).ok()?;
-    (noted_pool == pool.0).then_some(change)
 }
 
 /// What would become of everything that the service and the files do not have alike.
@@ -351,6 +335,7 @@ mod tests {
     use crate::mirror::Mirror;
     use crate::model::{LimitKind, QuotaLimit};
     use crate::supervise::sample;
+    use uuid::Uuid;
 
     /// Neither raises the volume's version.
     #[tokio::test]

@@ -9,14 +9,13 @@ use super::backup::{
 };
 use super::dump_file::load;
 use super::force::{nobody_has_gone_on, note_restore};
-use super::lineage::noted_change;
 use super::machine::machine;
 use super::other_pools::InOtherPools;
 use super::relocate::{LOCAL, Relocation};
 use super::restored_volume::{OptionDifference, RestoredVolumes};
 use crate::boot::RestoreFlags;
 use crate::membership::{
-    Identity, IdentityFiles, noted_generation, noted_node, noted_pool, noted_service,
+    Identity, IdentityFiles, noted_change, noted_generation, noted_node, noted_pool, noted_service,
 };
 use crate::mirror::Mirror;
 use crate::model::{HostRename, NodeId, SnapshotName, VolumeName};
@@ -154,7 +153,8 @@ impl Relocation {
             stop_replication(records, &kept.revived, &mut kept.volumes);
             kept.revived_snapshots = drop_restored_snapshots(records, &files);
             kept.volumes.options.extend(count_pool_options_as_newer(records, &files.global));
-            kept.after = noted_change(&host, records.pool).await;
+            // Without its note this node may have missed any change, so the others ask before they drop one.
+            kept.after = Some(noted_change(&host, records.pool).await.unwrap_or_default());
         }
         Ok(kept)
     }

@@ -9,11 +9,13 @@ use super::changes::Comparison;
 use super::decision::{Decisions, Question, waits_for_pool_of};
 use super::file_systems::unknown_fsids;
 use super::first_records::first_records;
-use super::lineage::{Lineage, noted_change};
+use super::lineage::Lineage;
 use super::restored_snapshots::without_restored;
 use super::unversioned::FoundAtStart;
 use crate::boot::Side;
-use crate::membership::{BeginOrder, CallingEnd, Identity, OwnStore, PoolBootstrap, is_free};
+use crate::membership::{
+    BeginOrder, CallingEnd, Identity, OwnStore, PoolBootstrap, is_free, noted_change,
+};
 use crate::mirror::{Changed, Changes, Loaded};
 use crate::model::Peer;
 use crate::ops::{CATCH_UP_TIME, Converger};

@@ -97,7 +97,7 @@ impl Announcement {
         }
         loop {
             let here = addresses(&*self.host, self.bind_address.as_deref()).await;
-            let looked = elsewhere(self.store.coordinator(), node, &here).await;
+            let looked = elsewhere(self.store.coordinator(), node, &*self.host, &here).await;
             // No session ends during an outage, and each gets its whole time anew afterwards.
             if looked.is_err() || health.has_changed().unwrap_or(false) {
                 until = None;
@@ -138,7 +138,7 @@ impl Announcement {
             return Some(false);
         }
         let coordinator = self.store.coordinator();
-        let found = elsewhere_before(coordinator, node, here, session.id()).await;
+        let found = elsewhere_before(coordinator, node, &*self.host, here, session.id()).await;
         let unknown = |error: &_| tracing::debug!(%error, "this node is announced anew");
         Some(!found.inspect_err(unknown).ok()?.is_empty())
     }

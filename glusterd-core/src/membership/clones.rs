@@ -1,6 +1,6 @@
 //! Machines that were copied, and have one uuid between them.
 
-use super::registry::{Registered, addresses, announcements, machines, registered_as};
+use super::registry::{Registered, addresses, announcements, machines, registered_as, system_uuid};
 use crate::host::Host;
 use crate::model::NodeId;
 use crate::store::Store;
@@ -11,19 +11,21 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use uuid::Uuid;
 
 const REOPEN: Duration = Duration::from_secs(1);
 
-/// Addresses at which a daemon runs with this uuid, on another machine than the one whose addresses are `here`.
+/// Addresses at which a daemon runs with this uuid, on another machine than `host`, whose addresses are `here`.
 ///
 /// # Errors
 /// Something cannot be read.
 pub async fn elsewhere(
     coordinator: &Arc<dyn Coordinator>,
     node: NodeId,
+    host: &dyn Host,
     here: &[IpAddr],
 ) -> coord_api::Result<Vec<IpAddr>> {
-    Ok(others(&registered_as(coordinator, node).await?, here))
+    Ok(others(&registered_as(coordinator, node).await?, here, system_uuid(host).await))
 }
 
 /// The same, of those that were announced before `session` has announced this one: of two machines that come at the same
@@ -34,6 +36,7 @@ pub async fn elsewhere(
 pub async fn elsewhere_before(
     coordinator: &Arc<dyn Coordinator>,
     node: NodeId,
+    host: &dyn Host,
     here: &[IpAddr],
     session: SessionId,
 ) -> coord_api::Result<Vec<IpAddr>> {
@@ -41,7 +44,7 @@ pub async fn elsewhere_before(
     let own = announced.iter().find(|entry| entry.owner == Some(session));
     let own = own.ok_or(ErrorKind::SessionLost)?.created;
     announced.retain(|entry| entry.created < own);
-    Ok(others(&machines(&announced), here))
+    Ok(others(&machines(&announced), here, system_uuid(host).await))
 }
 
 /// Addresses at which another machine than `host` runs with this node's uuid.
@@ -58,13 +61,18 @@ pub async fn other_machines(
     if registered.is_empty() {
         return Ok(Vec::new());
     }
-    Ok(others(&registered, &addresses(host, bind_address).await))
+    Ok(others(&registered, &addresses(host, bind_address).await, system_uuid(host).await))
 }
 
-fn others(registered: &[Registered], here: &[IpAddr]) -> Vec<IpAddr> {
+/// A copy in a fenced network has its original's addresses, and reaches the service through an address translation.
+fn others(registered: &[Registered], here: &[IpAddr], system_uuid: Option<Uuid>) -> Vec<IpAddr> {
     let elsewhere = registered.iter().filter(|one| !one.is_on_machine(here));
     let addresses = elsewhere.flat_map(|one| &one.addresses).filter(|at| !here.contains(at));
-    let addresses: BTreeSet<IpAddr> = addresses.copied().collect();
+    let mut addresses: BTreeSet<IpAddr> = addresses.copied().collect();
+    if addresses.is_empty() {
+        let copies = registered.iter().filter(|one| one.has_other_system(system_uuid));
+        addresses.extend(copies.flat_map(|one| &one.addresses));
+    }
     addresses.into_iter().collect()
 }
 
@@ -92,7 +100,7 @@ pub async fn warn_of_clones(
         if here.is_empty() {
             return Vec::new();
         }
-        elsewhere(store.coordinator(), node, &here).await.unwrap_or_default()
+        elsewhere(store.coordinator(), node, &*host, &here).await.unwrap_or_default()
     };
     loop {
         let node = store.membership().borrow().node;

@@ -11,6 +11,7 @@
 //!
 //! Facts: glusterd-store.c:2057-2200, glusterd.c:141-200 (v10.3): a bare `UUID=` is no error.
 
+use super::last_change;
 use super::recovery::{self, value};
 use super::store_owner::store_owner;
 use crate::host::{Host, installed_release};
@@ -42,14 +43,14 @@ pub struct Identity {
     pub generation: Option<GenerationId>,
     /// The node begins: a store that its directory holds was of another node.
     pub is_new: bool,
-    /// The pool and its generation as they were noted under another uuid. They count if the service has this node in that pool.
-    pub noted_by_other: Option<(Pool, Option<GenerationId>)>,
+    /// The pool and its generation as they were noted under another uuid, or under none. They count if the service has this node in that pool.
+    pub unconfirmed_pool: Option<(Pool, Option<GenerationId>)>,
 }
 
 impl Identity {
     /// Of a node that has run before, and whose files say no op-version.
     pub fn of(node: NodeId, pool: Pool, generation: Option<GenerationId>) -> Identity {
-        Identity { node, pool, op_version: None, generation, is_new: false, noted_by_other: None }
+        Identity { node, pool, op_version: None, generation, is_new: false, unconfirmed_pool: None }
     }
 }
 
@@ -82,17 +83,19 @@ pub async fn load_or_create(host: &dyn Host) -> Result<Identity, IdentityError> 
     let generation = noted.as_deref().and_then(generation_in);
     let op_version = info.as_deref().and_then(op_version);
     let in_use = recovery::is_in_use(host).await;
+    let followed = followed_pool(host).await.filter(|_| in_use && pool.is_none());
 
     if let Some(node) = info.as_deref().and_then(|text| node_in(text, "UUID")) {
         // A copied machine was given another uuid by hand. It is in the original's pool only if the service says so.
         let is_copy = noted_node.is_some_and(|noted| noted != node);
-        let noted_by_other = pool.filter(|_| is_copy && in_use).map(|pool| (pool, generation));
+        let unconfirmed_pool =
+            pool.filter(|_| is_copy && in_use).map(|pool| (pool, generation)).or(followed);
         let pool = pool.filter(|_| !is_copy).unwrap_or_else(fresh_pool);
         let generation = generation.filter(|_| !is_copy);
         let is_new = is_copy && !in_use;
-        let identity = Identity { node, pool, op_version, generation, is_new, noted_by_other };
+        let identity = Identity { node, pool, op_version, generation, is_new, unconfirmed_pool };
         // Those notes stay until the service has said whether they count.
-        if noted_by_other.is_none() {
+        if unconfirmed_pool.is_none() {
             IdentityFiles::new(identity).write(host, place(&identity)).await?;
         }
         return Ok(identity);
@@ -109,9 +112,12 @@ pub async fn load_or_create(host: &dyn Host) -> Result<Identity, IdentityError> 
         && let Some(node) = recovery::find(host, noted_node.or(store_owner(host).await)).await
     {
         let pool = pool.unwrap_or_else(fresh_pool);
-        let identity = Identity::of(node, pool, generation);
+        let identity =
+            Identity { unconfirmed_pool: followed, ..Identity::of(node, pool, generation) };
         write_recovered(host, node).await?;
-        IdentityFiles::new(identity).write(host, place(&identity)).await?;
+        if followed.is_none() {
+            IdentityFiles::new(identity).write(host, place(&identity)).await?;
+        }
         return Ok(identity);
     }
     let node = NodeId::fresh();
@@ -128,6 +134,14 @@ pub async fn load_or_create(host: &dyn Host) -> Result<Identity, IdentityError> 
     Ok(Identity { is_new: !in_use, ..Identity::of(node, pool, generation) })
 }
 
+/// The pool and the generation in the note of the last change, which does not say what node has written it.
+async fn followed_pool(host: &dyn Host) -> Option<(Pool, Option<GenerationId>)> {
+    let noted = last_change::read(host).await.inspect_err(|error| {
+        tracing::warn!(%error, "coordination/last-change cannot be used: this start does not see whether the service was set back");
+    });
+    noted.ok()?.map(|(pool, change)| (pool, Some(change.generation)))
+}
+
 /// The uuid in `glusterd.info`.
 pub async fn noted_node(host: &dyn Host) -> Option<NodeId> {
     node_in(&read(host, &info_path(host)).await.ok()??, "UUID")
@@ -135,7 +149,10 @@ pub async fn noted_node(host: &dyn Host) -> Option<NodeId> {
 
 /// The pool that the node was last in, as it has noted; `None` where nothing is noted or can be read.
 pub async fn noted_pool(host: &dyn Host) -> Option<Pool> {
-    pool_in(&read(host, &pool_path(host)).await.ok()??)
+    match read(host, &pool_path(host)).await.ok().flatten().and_then(|text| pool_in(&text)) {
+        Some(pool) => Some(pool),
+        None => Some(last_change::read(host).await.ok()??.0),
+    }
 }
 
 /// The URL of the coordination service that the node has used last, without parameters.
@@ -186,7 +203,7 @@ struct FoundIdentity {
 impl IdentityFiles {
     pub fn new(identity: Identity) -> IdentityFiles {
         let (pool, generation) =
-            identity.noted_by_other.unwrap_or((identity.pool, identity.generation));
+            identity.unconfirmed_pool.unwrap_or((identity.pool, identity.generation));
         let generation = generation.map(|generation| (pool, generation));
         let written = FoundIdentity { place: None, generation, service: None };
         IdentityFiles {
@@ -210,7 +227,8 @@ impl IdentityFiles {
             let op_version = installed_release(host).await.op_version_max();
             write_identity(host, now.node, op_version).await?;
         }
-        let mut text = format!("pool={}\nnode={}\n", now.pool.0, now.node);
+        // Without hyphens, so that replacing the uuid in all files of a copy leaves this one.
+        let mut text = format!("pool={}\nnode={}\n", now.pool.0, now.node.0.simple());
         if let Some((_, followed)) = written.generation.filter(|(pool, _)| *pool == now.pool) {
             text += &format!("generation={} {}\n", followed.number, followed.id);
         }

@@ -11,6 +11,7 @@ mod identity;
 mod invite;
 mod join_responder;
 mod join_roles;
+mod last_change;
 mod masters;
 mod member_client;
 mod members;
@@ -44,6 +45,7 @@ pub use identity::{
 pub use invite::{CallingEnd, RemoteDaemon, cause};
 pub use join_responder::JoinResponder;
 pub use join_roles::{IN_OTHER_PROBE, JoinRole, JoinRoles, keep_until_adoption};
+pub use last_change::{note_change, noted_change};
 pub use masters::{keep_masters, member, of_released, without as without_master};
 pub use member_client::{ANSWERS_NO_MEMBER, MemberClient, PeerPort, Unanswered};
 pub use members::{AddressOwner, Members};

@@ -14,6 +14,9 @@ use uuid::Uuid;
 
 /// Entries read at a time.
 const PAGE: usize = 256;
+/// The system UUID of SMBIOS. A hypervisor gives a copy of a machine another one, and a restart keeps it.
+const SYSTEM_UUID: &str = "/sys/class/dmi/id/product_uuid";
+const SYSTEM_UUID_BYTES_MAX: u64 = 64;
 
 /// One running daemon.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +25,9 @@ pub struct Registered {
     pool: Uuid,
     /// Where it can be reached from elsewhere; loopback only if it was bound to that.
     pub addresses: Vec<IpAddr>,
+    /// `None`: the machine has none, or a former build has written this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    system_uuid: Option<Uuid>,
     pub op_version_max: u32,
     /// Of the program, for people.
     pub version: String,
@@ -37,6 +43,7 @@ impl Registered {
             node: place.node.0,
             pool: place.pool.0,
             addresses: addresses(host, bind_address).await,
+            system_uuid: system_uuid(host).await,
             op_version_max: installed_release(host).await.op_version_max(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
         }
@@ -65,6 +72,11 @@ impl Registered {
             && !(has_others(&self.addresses, all) && has_others(all, &self.addresses))
     }
 
+    /// Whether the daemon is known to run on another machine than the one with this system UUID, whatever their addresses are.
+    pub(super) fn has_other_system(&self, system_uuid: Option<Uuid>) -> bool {
+        self.system_uuid.zip(system_uuid).is_some_and(|(one, other)| one != other)
+    }
+
     pub fn is_at_any(&self, addresses: &[IpAddr]) -> bool {
         self.addresses.iter().any(|own| addresses.contains(own))
     }
@@ -80,6 +92,10 @@ impl Registered {
 
 fn is_routed(address: &IpAddr) -> bool {
     !matches!(address, IpAddr::V6(at) if at.is_unicast_link_local())
+}
+
+pub(super) async fn system_uuid(host: &dyn Host) -> Option<Uuid> {
+    Uuid::try_parse(host.text_of(SYSTEM_UUID, SYSTEM_UUID_BYTES_MAX).await.trim()).ok()
 }
 
 /// Where this node can be reached from elsewhere.
@@ -123,7 +139,10 @@ pub fn machines(announced: &[Entry]) -> Vec<Registered> {
     for entry in announced {
         let Ok(one) = serde_json::from_slice::<Registered>(&entry.value) else { continue };
         // After a power cut the former session of a machine may not have ended yet.
-        if found.iter().all(|other| other.places() != one.places()) {
+        if found
+            .iter()
+            .all(|it| it.places() != one.places() || it.has_other_system(one.system_uuid))
+        {
             found.push(one);
         }
     }

@@ -363,6 +363,18 @@ fn a_copy_that_has_an_address_of_its_original_takes_no_part() {
     assert_eq!(pool.registered(), 3);
 }
 
+/// A trial in a fenced network keeps the addresses, and reaches the service through an address translation.
+#[test]
+fn a_copy_with_all_addresses_of_its_original_takes_no_part() {
+    let mut pool = formed(3, 85);
+    pool.settle();
+    let copy = pool.start_copy(1, "h2");
+    pool.until("the copy is found out or announced", |pool| {
+        !pool.parts(copy).store.holds().is_empty() || pool.registered() > 3
+    });
+    assert_eq!(pool.registered(), 3);
+}
+
 /// The service is out of reach when it looks who is there, and takes its announcement.
 #[test]
 fn a_copy_that_cannot_look_takes_no_part() {

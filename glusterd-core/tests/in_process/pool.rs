@@ -6,6 +6,7 @@
 use crate::mortal::{Fuse, MortalCoordinator, MortalHost, MortalLines, NoPeers, ServiceFaults};
 use coord_api::mem::Mem;
 use coord_api::{CoordinatorExt, OpenOpts, ReadOpts, Revision};
+use futures_util::FutureExt;
 use glusterd_core::boot::Settings;
 use glusterd_core::cli::{ROWS, peers};
 use glusterd_core::daemon::{DaemonParts, Dependencies};
@@ -25,6 +26,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
 
 /// Far more than anything takes; a machine under load is slow.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -53,12 +55,20 @@ struct Life {
     mirror: Mirror,
 }
 
+/// With a system UUID of its own, as a hypervisor gives one.
+fn machine(seed: u64) -> Arc<FakeHost> {
+    let (machine, text) = (FakeHost::new(seed), format!("{}\n", Uuid::new_v4()));
+    let written = machine.write("/sys/class/dmi/id/product_uuid", text.as_bytes()).now_or_never();
+    written.unwrap().unwrap();
+    Arc::new(machine)
+}
+
 impl Pool {
     /// That many daemons, each alone.
     pub fn new(nodes: usize, seed: u64) -> Pool {
         let names: Vec<String> = (1..=nodes).map(|n| format!("h{n}")).collect();
         let node = |(at, name): (usize, &String)| {
-            let machine = Arc::new(FakeHost::new(seed * 100 + at as u64));
+            let machine = machine(seed * 100 + at as u64);
             machine.add_local(name);
             names.iter().for_each(|other| machine.set_reachable(other, true));
             let (name, work) = (name.clone(), tempfile::tempdir().unwrap());
@@ -86,7 +96,7 @@ impl Pool {
             .arg(work.path())
             .status();
         assert!(copied.unwrap().success());
-        let machine = Arc::new(FakeHost::new(client as u64 + 1000));
+        let machine = machine(client as u64 + 1000);
         machine.add_local(name);
         shared.iter().for_each(|address| machine.add_local(address));
         let (name, service_faults) = (name.to_owned(), self.nodes[of].service_faults.clone());

@@ -443,6 +443,34 @@ fn no_pool_begins_on_a_node_whose_peers_cannot_be_read() {
     writer.end(&field.client);
 }
 
+/// node1 comes first, and would begin the pool with the highest op-version of its release.
+#[test]
+fn no_pool_begins_on_a_node_that_has_lost_its_op_version() {
+    let field = Field::new(Plan::of(Backend::Etcd, 3));
+    let info = "/var/lib/glusterd/glusterd.info";
+    for node in NODES {
+        let text =
+            format!("UUID={node}d0f3f6e-27b5-4c1b-9f62-4ff9f4e0d0aa\\noperating-version=90000\\n");
+        must(field.node(node), &format!("printf '{text}' > {info}"));
+    }
+    start_stock(&field);
+    with_volume(&field);
+    let (ran, writer) = (bricks(&field), Writer::begin(&field.client));
+    NODES.iter().for_each(|node| field.node(*node).end("TERM"));
+    must(field.node(1), &format!(": > {info}"));
+    field.start(1);
+    field.until("it is held, or has begun", SETTLE, |it| {
+        let told = it.gluster(1, "volume set a user.other 0");
+        told.exit == 0 || told.err.contains("has lost the pool's op-version")
+    });
+    field.each(&[2, 3], |node| field.start(node));
+    field.must_soon(1, "volume set a user.other 1");
+    let shown = field.must(2, "volume get all cluster.op-version");
+    assert!(shown.contains("90000"), "{shown}");
+    is_one_pool(&field, &ran);
+    writer.end(&field.client);
+}
+
 /// The two others begin the pool, and know of it.
 #[test]
 fn a_node_with_a_damaged_file_of_a_peer_joins_the_others() {

@@ -383,6 +383,13 @@ fn files_that_are_edited_on_a_copy_do_not_count_under_a_new_uuid() {
 }
 
 #[test]
+fn a_copy_whose_uuid_is_replaced_in_all_files_does_not_enter_the_pool() {
+    let renew = "old=$(sed -n s/^UUID=//p glusterd.info); \
+                 grep -rl $old . | xargs sed -i s/$old/$(cat /proc/sys/kernel/random/uuid)/g";
+    check_copy_with_edited_files(Backend::Etcd, "", renew, "has yet to take it in");
+}
+
+#[test]
 fn a_copy_is_found_where_daemons_are_bound_to_any_address() {
     check_copy_with_edited_files(Backend::Etcd, AT_ANY_ADDRESS, "", "takes no part");
     check_copy_with_edited_files(Backend::Local, AT_ANY_ADDRESS, "", "takes no part");

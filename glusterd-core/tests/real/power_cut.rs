@@ -201,6 +201,28 @@ fn a_service_that_is_set_back_after_a_cut_takes_no_volume_from_a_node() {
     assert!(field.must(3, "volume info v").contains("node3:/srv/b/v"));
 }
 
+/// Nothing but the note of the last change tells the node that the service has forgotten a deletion.
+#[test]
+fn a_service_that_is_set_back_is_seen_beside_a_damaged_note_of_the_pool() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    for name in ["v", "w"] {
+        field.must(1, &format!("volume create {name} replica 3 node{{1,2,3}}:/srv/b/{name} force"));
+    }
+    field.with_service_stopped("cp -a /run/etcd /run/backup");
+    field.must_soon(1, "volume delete w");
+    let has_volume = || field.node(3).path("/var/lib/glusterd/vols/w/info").exists();
+    field.agree(&NODES).unwrap();
+    field.until("the third node has deleted it", SETTLE, |_| !has_volume());
+    field.each(&NODES, |node| field.node(node).end("TERM"));
+    field.with_service_stopped("rm -r /run/etcd && mv /run/backup /run/etcd");
+    must(field.node(3), ": > /var/lib/glusterd/coordination/pool.info");
+    field.start(3);
+    field.until("it asks, or has the volume again", SETTLE, |it| {
+        has_volume() || it.node(3).sh("glusterd coordinator status").out.contains("was set back")
+    });
+    assert!(!has_volume(), "{}", field.logs());
+}
+
 /// The daemon starts twice before it reaches the pool.
 #[test]
 fn an_emptied_identity_does_not_raise_the_op_version() {

@@ -462,6 +462,26 @@ fn a_limit_that_was_set_beyond_a_forced_quorum_is_asked_about() {
 }
 
 #[test]
+fn a_quorum_that_is_forced_without_the_notes_is_asked_about() {
+    let force = "truncate -s 0 /var/lib/glusterd/coordination/{pool.info,last-change} && glusterd coordinator force-new-quorum --yes";
+    let (field, _) = asked_about("volume quota v limit-usage / 10MB", force);
+    keep_files(&field);
+    assert!(field.must(3, "volume quota v list").contains("10.0MB"));
+}
+
+#[test]
+fn a_restore_beside_a_damaged_note_is_asked_about() {
+    for note in ["pool.info", "last-change"] {
+        let restore = format!(
+            ": > /var/lib/glusterd/coordination/{note} && glusterd coordinator restore --replace /srv/pool.json local:"
+        );
+        let (field, _) = asked_about("volume quota v limit-usage / 10MB", &restore);
+        keep_files(&field);
+        assert!(field.must(3, "volume quota v list").contains("10.0MB"), "{note}");
+    }
+}
+
+#[test]
 fn an_option_of_the_pool_that_was_set_before_the_restored_node_started_is_asked_about() {
     let restore = "glusterd coordinator restore --replace /srv/pool.json local:";
     let (field, question) = asked_about("volume set all cluster.server-quorum-ratio 60", restore);
