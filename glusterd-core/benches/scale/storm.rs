@@ -53,7 +53,7 @@ impl World {
             let id = NodeId::fresh();
             let op_version = OP_VERSION_MAX;
             node.identity = Some(Identity {
-                noted_by_other: None,
+                unconfirmed_pool: None,
                 node: id,
                 pool,
                 op_version: Some(op_version),

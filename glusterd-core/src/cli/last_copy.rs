@@ -254,17 +254,18 @@ pub async fn refuse_quorum_of_fewer(
                 continue;
             }
             format!(
-                "Some mounts have no connection to one of them, as 'gluster volume status {name} clients' shows: let them reach it"
+                "Some mounts have no connection to one of them, as 'gluster volume status {name} clients' shows: let them reach it, or unmount"
             )
         } else {
-            format!("Start those that are down (gluster volume start {name} force)")
+            format!(
+                "Start those that are down (gluster volume start {name} force), or do without a quorum: gluster volume set {name} cluster.quorum-type none"
+            )
         };
         // A brick behind a firewall has no mounts while the others have some.
         let looks = now.iter().filter(|it| runs(it)).map(|it| has_mounts(cx, volume, it));
         if futures_util::future::join_all(looks).await.contains(&true) {
             return Err(Refusal::staged(format!(
-                "The bricks {} would have no quorum, and mounts would fail. {remedy}, or do without a quorum: gluster volume set \
-                 {name} cluster.quorum-type none",
+                "The bricks {} would have no quorum, and mounts would fail. {remedy}",
                 specs(&Vec::from_iter(then))
             )));
         }

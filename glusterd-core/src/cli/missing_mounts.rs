@@ -163,8 +163,8 @@ fn lacking_mounts(
             && staying.iter().filter(|(_, it)| it.contains(*address)).count() == 1
     };
     let lacks = |own: &BTreeSet<String>| {
-        leaving.difference(own).filter(|it| own.is_empty() || is_shared(it)).count()
-            > own.iter().filter(is_unique).count()
+        let lacking = leaving.difference(own).filter(|it| own.is_empty() || is_shared(it));
+        own.len() < leaving.len() && lacking.count() > own.iter().filter(is_unique).count()
     };
     staying.iter().filter(|(_, own)| lacks(own)).map(|(id, _)| (*id).clone()).collect()
 }
@@ -478,5 +478,8 @@ mod tests {
         check(["c1 c2", "node", "node"], 0);
         check(["node", "node", "c1"], 0);
         check(["c1 c2 n3", "n1 n3", "n1 c3"], 0);
+        // Each node has a mount, and its own name at a loopback address.
+        check(["lo n2 n3", "n1 lo n3", "n1 n2 lo"], 0);
+        check(["lo n2 n3 x", "n1 lo n3 x", "n1 n2 lo"], 1);
     }
 }

@@ -41,7 +41,7 @@ pub async fn refuse_unreached_sets(
     }
 }
 
-/// The first brick of a staying set, and addresses of the leaving bricks' mounts that it lacks. A set that does not answer passes.
+/// The first brick of a staying set, and addresses of the leaving bricks' mounts that it lacks. A set passes if it does not answer, or if a brick of it has as many machines as any that leaves.
 ///
 /// A brick sees the containers of its own node without their address translation. So an address counts only if bricks on two nodes see it,
 /// or if the set has no mount at all; and each one that the set sees and no leaving brick does makes up for one.
@@ -52,6 +52,7 @@ fn unreached_set<'a>(
 ) -> Option<(&'a Brick, Vec<&'a str>)> {
     let mounts = |brick: &Brick| found.get(&brick.node)?.get(&brick.path);
     let leaving = positions.iter().filter_map(|at| mounts(&volume.bricks[*at]));
+    let most = leaving.clone().map(BTreeSet::len).max()?;
     let leaving = BTreeSet::from_iter(leaving.flatten());
     let is_shared = |address: &String| {
         found.values().filter(|node| node.values().any(|it| it.contains(address))).count() > 1
@@ -59,7 +60,7 @@ fn unreached_set<'a>(
     let leaf = volume.layout.leaf();
     let sets = volume.bricks.chunks(leaf).enumerate();
     sets.filter(|(set, _)| !positions.contains(&(set * leaf))).find_map(|(_, set)| {
-        set.iter().find_map(mounts)?;
+        set.iter().filter_map(mounts).map(BTreeSet::len).max().filter(|count| *count < most)?;
         let there = BTreeSet::from_iter(set.iter().filter_map(mounts).flatten());
         let lacking = leaving.difference(&there).filter(|it| there.is_empty() || is_shared(it));
         let lacking = Vec::from_iter(lacking.map(|it| it.as_str()));
@@ -105,6 +106,7 @@ mod tests {
     #[test]
     fn containers_neither_count_as_missing_nor_hide_a_machine() {
         check(&["cd", "n"], &[]);
+        check(&["cm", "nc", "nm", "nm"], &[]);
         check(&["cn", "n"], &[]);
         check(&["cd", "n", "n", "n"], &[]);
         check(&["cx", "nx", "c", "n"], &["x"]);
