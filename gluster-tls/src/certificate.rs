@@ -64,7 +64,8 @@ pub struct Chain<'a> {
 }
 
 impl Chain<'_> {
-    /// Of several certificates that fit, the first one is followed, so that a peer cannot make the search long.
+    /// The search goes down from the authorities and takes each certificate once. So it uses no key that a stranger has made up, which
+    /// could be one that takes long.
     ///
     /// # Errors
     /// `UnknownIssuer`: no chain leads to an authority; those of the end's dates.
@@ -83,16 +84,22 @@ impl Chain<'_> {
         let between = Vec::from_iter(
             between.filter(|it| may_stand_between(it, now) && is_for_tls(it) && is_understood(it)),
         );
-        let mut last = end;
-        for below in 0..=self.depth.min(between.len()) {
-            let fits = |signer: &&X509Certificate<'_>| {
-                allows(signer, last, below) && has_signed(signer, last, algorithms)
+        let mut unproven = Vec::from_iter(&between);
+        // Each with the number of authorities that may stand below it. The highest goes first, since a certificate is taken once.
+        let mut signers =
+            Vec::from_iter(authorities.iter().map(|it| (it, self.depth.min(path_length(it)))));
+        while let Some(at) = (0..signers.len()).max_by_key(|at| signers[*at].1) {
+            let (signer, depth) = signers.swap_remove(at);
+            let fits = |signed: &X509Certificate<'_>| {
+                allows_names(signer, signed) && has_signed(signer, signed, algorithms)
             };
-            if authorities.iter().any(|it| fits(&it)) {
+            if fits(end) {
                 return Ok(());
             }
-            let Some(next) = between.iter().find(fits) else { break };
-            last = next;
+            if let Some(depth) = depth.checked_sub(1) {
+                let signed = unproven.extract_if(.., |it| fits(it));
+                signers.extend(signed.map(|it| (it, depth.min(path_length(it)))));
+            }
         }
         Err(CertificateError::UnknownIssuer.into())
     }
@@ -156,13 +163,16 @@ fn is_understood(certificate: &X509Certificate<'_>) -> bool {
     })
 }
 
-/// Whether the limits of `signer` allow `signed`, below which are so many authorities, itself included. Limits of names are not
-/// compared here, so they allow only what has no extensions.
-fn allows(signer: &X509Certificate<'_>, signed: &X509Certificate<'_>, below: usize) -> bool {
+/// How many further authorities may stand below this one.
+fn path_length(signer: &X509Certificate<'_>) -> usize {
     let length =
         signer.basic_constraints().ok().flatten().and_then(|it| it.value.path_len_constraint);
-    length.is_none_or(|most| usize::try_from(most).is_ok_and(|most| below <= most))
-        && (signed.version() == X509Version::V1 || matches!(signer.name_constraints(), Ok(None)))
+    length.and_then(|most| usize::try_from(most).ok()).unwrap_or(usize::MAX)
+}
+
+/// Limits of names are not compared here, so they allow only what has no extensions.
+fn allows_names(signer: &X509Certificate<'_>, signed: &X509Certificate<'_>) -> bool {
+    signed.version() == X509Version::V1 || matches!(signer.name_constraints(), Ok(None))
 }
 
 fn has_signed(

@@ -117,7 +117,8 @@ impl CertificateFiles {
         }
         let secret = PrivateKeyDer::from_pem_slice(&read(key)?)
             .map_err(|error| unusable(key, text(&error)))?;
-        let revoked = revoked.as_deref().map(Revoked::load).transpose()?.unwrap_or_default();
+        let revoked = revoked.as_deref().map(|folder| Revoked::load(folder, bundle));
+        let revoked = revoked.transpose()?.unwrap_or_default();
         let trust = Trust::new(trusted, revoked, depth).map_err(|why| unusable(bundle, why))?;
         let own = own_certificate(chain, secret)
             .map_err(|error| unusable(certificate, error.to_string()))?;

@@ -76,20 +76,22 @@ pub fn list_periods(files: &[Vec<u8>], bundle: &[u8]) -> Option<Vec<ListPeriod>>
 }
 
 impl Revoked {
+    /// Lists in the `bundle` count as well, as they do for OpenSSL once a folder is named. One that cannot be parsed there is passed over.
+    ///
     /// # Errors
-    /// The folder has no list, or one that cannot be read.
-    pub fn load(folder: &Path) -> Result<Revoked, TlsError> {
+    /// Neither has a list, or the folder has one that cannot be read.
+    pub fn load(folder: &Path, bundle: &Path) -> Result<Revoked, TlsError> {
         let (mut revoked, mut lists) = (Revoked::default(), 0);
         let unreadable = |source| TlsError::Unreadable { path: folder.to_owned(), source };
         for path in lists_in(folder).map_err(unreadable)? {
             for der in CertificateRevocationListDer::pem_slice_iter(&read(&path)?) {
                 let der = der.map_err(|error| unusable(&path, error.to_string()))?;
-                let (_, list) = CertificateRevocationList::from_der(&der)
-                    .map_err(|error| unusable(&path, error.to_string()))?;
-                let serials = list.iter_revoked_certificates().map(|one| one.raw_serial().to_vec());
-                revoked.0.extend(serials.map(|serial| (list.issuer().as_raw().to_vec(), serial)));
+                revoked.add(&der).map_err(|why| unusable(&path, why))?;
                 lists += 1;
             }
+        }
+        for der in CertificateRevocationListDer::pem_slice_iter(&read(bundle)?).flatten() {
+            lists += usize::from(revoked.add(&der).is_ok());
         }
         match lists {
             0 => Err(unusable(
@@ -98,6 +100,14 @@ impl Revoked {
             )),
             _ => Ok(revoked),
         }
+    }
+
+    fn add(&mut self, der: &CertificateRevocationListDer<'_>) -> Result<(), String> {
+        let (_, list) =
+            CertificateRevocationList::from_der(der).map_err(|error| error.to_string())?;
+        let serials = list.iter_revoked_certificates().map(|one| one.raw_serial().to_vec());
+        self.0.extend(serials.map(|serial| (list.issuer().as_raw().to_vec(), serial)));
+        Ok(())
     }
 
     /// # Errors

@@ -1,6 +1,9 @@
 //! Certificates are made by openssl, as administrators and upstream's tests/ssl.rc make them.
 
 use super::*;
+use rustls::pki_types::{
+    AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm, alg_id,
+};
 use std::process::Command;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -432,4 +435,51 @@ async fn a_certificate_is_refused_from_when_a_list_names_it() {
         meet(&listener, &client.load()).await.unwrap_err();
     }
     meet(&listener, &node.load()).await.unwrap();
+
+    // A list in the bundle counts once a folder is named, which may be empty.
+    let text = |path: PathBuf| std::fs::read_to_string(path).unwrap();
+    let bundle = node.path().join("glusterfs.ca");
+    std::fs::write(&bundle, text(bundle.clone()) + &text(authority.path().join("0123abcd.r0")))
+        .unwrap();
+    meet(&node.load(), &clients[0].load()).await.unwrap();
+    let listener = node.try_load(Some(node.path().to_owned())).unwrap();
+    meet(&listener, &clients[0].load()).await.unwrap_err();
+    meet(&listener, &node.load()).await.unwrap();
+}
+
+/// Notes the keys that it is given, and finds no signature good.
+#[derive(Debug)]
+struct NotedKeys(std::sync::Mutex<std::collections::BTreeSet<Vec<u8>>>);
+
+impl SignatureVerificationAlgorithm for NotedKeys {
+    fn verify_signature(&self, key: &[u8], _: &[u8], _: &[u8]) -> Result<(), InvalidSignature> {
+        self.0.lock().unwrap().insert(key.to_owned());
+        Err(InvalidSignature)
+    }
+
+    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
+        alg_id::RSA_ENCRYPTION
+    }
+
+    fn signature_alg_id(&self) -> AlgorithmIdentifier {
+        alg_id::RSA_PKCS1_SHA256
+    }
+}
+
+/// A stranger could send keys with which each try takes long.
+#[test]
+fn no_key_is_used_that_no_authority_has_signed() {
+    static KEYS: NotedKeys = NotedKeys(std::sync::Mutex::new(std::collections::BTreeSet::new()));
+    static ALL: [&dyn SignatureVerificationAlgorithm; 1] = [&KEYS];
+    let root = Folder::alone("root", 2);
+    let forged = Folder::signed("first", &Folder::alone("root", 2), "basicConstraints=CA:TRUE");
+    let end = Folder::plainly_signed("end", &forged);
+    let [authorities, between, end] =
+        [&root, &forged, &end].map(|it| certificates(&it.path().join("glusterfs.pem")).unwrap());
+    let chain = certificate::Chain { between: &between, authorities: &authorities, depth: 1 };
+    let algorithms = rustls::crypto::WebPkiSupportedAlgorithms { all: &ALL, mapping: &[] };
+    let end = certificate::read(&end[0]).unwrap();
+    chain.check(&end, &algorithms, UnixTime::now()).unwrap_err();
+    let root = certificate::read(&authorities[0]).unwrap();
+    assert!(KEYS.0.lock().unwrap().iter().eq([&*root.public_key().subject_public_key.data]));
 }
