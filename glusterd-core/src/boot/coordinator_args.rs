@@ -152,7 +152,7 @@ pub struct RestoreFlags {
     /// becomes the pool's, and the other nodes come over to it when they start
     #[arg(long)]
     pub replace: bool,
-    /// Also on a node that has lost its files, over the pool's records in a service that this node does not use, and
+    /// Also on a node with lost or damaged files, over the pool's records in a service that this node does not use, and
     /// if that takes a node out of another pool
     #[arg(long)]
     pub force: bool,

@@ -2,7 +2,8 @@
 //! administrator's answer, so it has to know after a restart that it is not done.
 
 use super::takeover::Takeover;
-use crate::store::Pool;
+use crate::store::{Pool, Readiness};
+use coord_api::{Error, Result};
 use std::io::ErrorKind;
 use uuid::Uuid;
 
@@ -12,7 +13,7 @@ impl Takeover {
     /// Before the node looks for its peers, which may take it out of this store at any moment.
     pub(super) async fn note_own_store(&self) {
         // It may have come over already, and find that the pool has yet to begin there.
-        if self.came_from().await.is_none() {
+        if self.came_from().await.is_ok_and(|it| it.is_none()) {
             let path = self.came_from_file();
             let text = format!("{} {}\n", self.store_id(), self.identity.pool.0);
             if let Err(error) = self.lineage.host.write_synced(&path, text.as_bytes()).await {
@@ -22,11 +23,24 @@ impl Takeover {
     }
 
     /// The pool that the node was in, if it has left the noted store since.
-    pub(super) async fn came_from(&self) -> Option<Pool> {
-        self.bootstrap.as_ref()?;
-        let noted = self.lineage.host.text_of(&self.came_from_file(), BYTES_MAX).await;
-        let (store, pool) = noted.trim().split_once(' ')?;
-        Uuid::parse_str(pool).ok().filter(|_| store != self.store_id()).map(Pool)
+    ///
+    /// # Errors
+    /// The note is there and cannot be read. The node is held until it can be, or is gone.
+    pub(super) async fn came_from(&self) -> Result<Option<Pool>> {
+        if self.bootstrap.is_none() {
+            return Ok(None);
+        }
+        let path = self.came_from_file();
+        let noted = self.lineage.host.text_if_there(&path, BYTES_MAX).await.map_err(|error| {
+            let why = format!(
+                "{path} cannot be read ({error}), so it is not known whether this node's files were compared with the pool. \
+                 Without that file what only they say may be dropped: copy the working directory before you remove it."
+            );
+            self.store.set_readiness(Readiness::held(why.clone()));
+            Error::none(coord_api::ErrorKind::Internal).because(why)
+        })?;
+        let Some((store, pool)) = noted.trim().split_once(' ') else { return Ok(None) };
+        Ok(Uuid::parse_str(pool).ok().filter(|_| store != self.store_id()).map(Pool))
     }
 
     /// The files are taken over.

@@ -8,6 +8,7 @@ use crate::boot::Side;
 use crate::membership::{
     Identity, copy_advice, is_free, noted_service, of_released, other_machines, visits_of,
 };
+use crate::mirror::Damage;
 use crate::store::{Edit, HoldCause, Pool, Readiness, VersionedView, View};
 use coord_api::{Result, without_parameters};
 use std::path::Path;
@@ -30,7 +31,7 @@ impl Takeover {
             if lost.is_none() {
                 lost = self.begun_in_other_service().await?;
             }
-            let Some(question) = lost else { return Ok(None) };
+            let Some(question) = self.with_damage(lost) else { return Ok(None) };
             let is_decided = self.decisions.made(&question).await == Some(Side::Files);
             return Ok((!is_decided).then_some(Attempt::Undecided(question)));
         }
@@ -115,9 +116,9 @@ impl Takeover {
         Ok(edits)
     }
 
-    /// What keeps this node from beginning a pool by its files, unless an administrator says so. Others may begin it.
+    /// What keeps this node from beginning a pool by its files, unless an administrator says so. Others may begin it. [`Takeover::with_damage`] adds to it.
     pub(super) async fn against_beginning(&self) -> Option<Question> {
-        let question = self.used_elsewhere().await.or_else(|| self.damaged());
+        let question = self.used_elsewhere().await;
         question.or_else(|| self.without_peers()).or_else(|| self.without_op_version())
     }
 
@@ -159,24 +160,26 @@ impl Takeover {
         })
     }
 
-    /// At the first start nothing else tells what a damaged file has said, and it would be overwritten or deleted.
-    fn damaged(&self) -> Option<Question> {
-        let work = Path::new(&self.lineage.host.dirs().work);
-        let damage = self.loaded.damage_of_pool(work).filter(|_| !self.loaded.has_note)?;
-        let remedy = match damage.path.starts_with(work.join("peers")) {
+    /// Nothing else may tell what a damaged file has said, and it would be overwritten or deleted. One answer decides all, so the
+    /// damage is added to an `other` question.
+    pub(super) fn with_damage(&self, other: Option<Question>) -> Option<Question> {
+        let damage = &self.loaded.damage_of_pool;
+        let Some(unusable) = Damage::describe(damage) else { return other };
+        let peers = Path::new(&self.lineage.host.dirs().work).join("peers");
+        let remedy = match damage.iter().any(|it| it.path.starts_with(&peers)) {
             true => {
                 "Without its peers this node would have a pool and all volumes to itself. The file of a peer has three lines: \
                      uuid=(the file's name), state=3, hostname1=(its host). Put it right,"
             }
             false => "Put it right by a backup or another node's file,",
         };
-        Some(Question::Unknown {
-            why: format!(
-                "{} cannot be used ({}), and a pool that begins here would lack what it says. {remedy} and restart glusterd.",
-                damage.path.display(),
-                damage.reason
-            ),
-        })
+        let mut why = format!(
+            "{unusable}, and a pool that begins here would lack what it says. {remedy} and restart glusterd."
+        );
+        if let Some(Question::Unknown { why: first }) = other {
+            why = format!("{first} {why}");
+        }
+        Some(Question::Unknown { why })
     }
 
     /// A service that knows nothing of the pool, while the node has used another one last: the setting that names that one may

@@ -11,9 +11,10 @@ use super::security;
 use crate::boot::{self, CmdHistory, Settings};
 use crate::host::Host;
 use crate::membership::{
-    CallingEnd, gone_on, in_other_store, noted_node, noted_pool, running_peers,
+    CallingEnd, gone_on, in_other_store, noted_node, noted_pool, running_peers, store_owner,
 };
-use crate::mirror::Mirror;
+use crate::mirror::{Damage, Mirror};
+use crate::model::NodeId;
 use crate::store::transfer::{Records, note_forced_store};
 use crate::store::{View, pool_of};
 use anyhow::{Context, bail, ensure};
@@ -119,6 +120,7 @@ pub async fn force_new_quorum(
             bail!(why);
         }
         if !found.is_sole {
+            knows_its_peers(settings).await?;
             nobody_has_gone_on(settings).await?;
             is_no_former_store(settings, &found.elsewhere, &place).await?;
         }
@@ -157,7 +159,7 @@ pub async fn force_new_quorum(
 /// Nodes that come over see by that what they have changed meanwhile. Returns what to tell of removals of bricks.
 async fn note_in_records(settings: &Settings, open: OpenUrl) -> anyhow::Result<String> {
     let host = machine(settings);
-    let (node, noted) = (noted_node(&host).await, noted_pool(&host).await);
+    let (node, noted) = (own_id(&host).await, noted_pool(&host).await);
     let store = open(settings.clone(), settings.coordinator.url.clone()).await?;
     let written = async {
         // The notes may be damaged, and the node goes by this record at its start.
@@ -176,6 +178,19 @@ async fn note_in_records(settings: &Settings, open: OpenUrl) -> anyhow::Result<S
     let written = written.await;
     drop(store.close().await);
     written
+}
+
+/// The checks below ask the peers that the files name.
+async fn knows_its_peers(settings: &Settings) -> anyhow::Result<()> {
+    let (mirror, peers) =
+        (Mirror::new(settings.workdir.clone(), None), settings.workdir.join("peers"));
+    let loaded = tokio::task::spawn_blocking(move || mirror.load(NodeId::fresh())).await?;
+    let damage = loaded.damage.into_iter().filter(|it| it.path.starts_with(&peers));
+    let Some(unusable) = Damage::describe(&Vec::from_iter(damage)) else { return Ok(()) };
+    bail!(
+        "{unusable}, so it is not known whether others of the pool go on without this node. The file of a peer has three lines: \
+         uuid=(the file's name), state=3, hostname1=(its host). Put it right, and give this command again"
+    )
 }
 
 /// Alone, this node would split the pool that others have gone on with.
@@ -228,15 +243,20 @@ pub async fn others_that_run(settings: &Settings) -> anyhow::Result<Vec<String>>
     Ok(running_peers(&host, &here, &files).await)
 }
 
-/// With the means to call the peers that they name. `None`: they do not say which node this is.
+/// With the means to call the peers that they name. `None`: neither they nor the store's folder say which node this is.
 async fn files_of_node(
     settings: &Settings,
 ) -> anyhow::Result<Option<(Arc<dyn Host>, CallingEnd, View)>> {
     let host: Arc<dyn Host> = Arc::new(machine(settings));
-    let Some(me) = noted_node(&*host).await else { return Ok(None) };
+    let Some(me) = own_id(&*host).await else { return Ok(None) };
     let mirror = Mirror::new(settings.workdir.clone(), None);
     let files = tokio::task::spawn_blocking(move || mirror.load(me)).await?.view;
     Ok(Some((host, security::calling_end(settings)?.known_as_in(&files), files)))
+}
+
+/// The store's folder has it too, if `glusterd.info` is damaged.
+async fn own_id(host: &dyn Host) -> Option<NodeId> {
+    noted_node(host).await.or(store_owner(host).await.ok().flatten())
 }
 
 fn sole() -> String {

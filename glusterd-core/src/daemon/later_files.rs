@@ -18,7 +18,7 @@ impl Takeover {
     ) -> Result<Changes> {
         let view = &versioned.view;
         let has_left = self.has_left_for_other_pool(versioned);
-        let came_from = self.came_from().await;
+        let came_from = self.came_from().await?;
         let has_rejoined = has_rejoined || came_from.is_some();
         let mut changes = if versioned.pool == came_from.unwrap_or(self.identity.pool) && !has_left
         {

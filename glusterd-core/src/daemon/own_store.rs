@@ -15,7 +15,7 @@ use std::time::Duration;
 /// given up. `patience`: for the other masters.
 ///
 /// # Errors
-/// It cannot be moved away; those of [`StoreMembership::open`].
+/// It cannot be moved away, or its note of the owner cannot be read; those of [`StoreMembership::open`].
 pub async fn open_own_store(
     settings: &Settings,
     identity: Identity,
@@ -24,7 +24,15 @@ pub async fn open_own_store(
 ) -> Result<StoreMembership> {
     let host = machine(settings);
     let mut is_foreign = identity.is_new || is_being_set_aside(&config.dir);
-    if let Some(owner) = store_owner(&host).await.filter(|it| !is_foreign && *it != identity.node) {
+    let owner = if is_foreign { Ok(None) } else { store_owner(&host).await };
+    let owner = owner.map_err(|error| {
+        Error::none(ErrorKind::Internal).because(format!(
+            "{}/owner cannot be read ({error}), so the store may be another node's. Remove that file if the working directory \
+             was not copied from another node, or else move the whole folder away; then restart glusterd",
+            config.dir.display()
+        ))
+    })?;
+    if let Some(owner) = owner.filter(|it| *it != identity.node) {
         is_foreign = is_known_to_others(&config).await.unwrap_or(true);
         if is_foreign {
             tracing::warn!(

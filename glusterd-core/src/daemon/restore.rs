@@ -17,7 +17,7 @@ use crate::boot::RestoreFlags;
 use crate::membership::{
     Identity, IdentityFiles, noted_change, noted_generation, noted_node, noted_pool, noted_service,
 };
-use crate::mirror::Mirror;
+use crate::mirror::{Damage, Loaded, Mirror};
 use crate::model::{HostRename, NodeId, SnapshotName, VolumeName};
 use crate::store::transfer::{Records, forget_other_members};
 use crate::store::{LastChange, Pool, PoolMembership};
@@ -72,6 +72,9 @@ impl Relocation {
         let mut kept = self.keep_what_runs(&mut records, is_own_pool).await?;
         if !force && node.is_some() {
             ensure!(!kept.has_lost_files || nodes.len() <= 1, LOST_FILES);
+            if let Some(damage) = &kept.damage {
+                bail!(damaged_file(damage));
+            }
             ensure!(kept.has_lost_files || is_own_pool || !nodes.is_empty(), EMPTY_BACKUP);
             let used = self.service_in_use().await;
             ensure!(!replace || used == without_parameters(url), not_in_use(url, &used));
@@ -129,10 +132,11 @@ impl Relocation {
         let (host, mirror) =
             (machine(&self.settings), Mirror::new(self.settings.workdir.clone(), None));
         let me = noted_node(&host).await.unwrap_or_else(NodeId::fresh);
-        let files = tokio::task::spawn_blocking(move || mirror.load(me)).await?.view;
+        let loaded = tokio::task::spawn_blocking(move || mirror.load(me)).await?;
+        let (damage, files) = (self.damage_in(&loaded), loaded.view);
         let renamed = keep_names(records, &files);
         let volumes = count_as_newer(records, &files.volumes);
-        let mut kept = KeptAtRestore { renamed, volumes, ..KeptAtRestore::default() };
+        let mut kept = KeptAtRestore { renamed, volumes, damage, ..KeptAtRestore::default() };
         if is_own_pool {
             kept.volumes.kept.extend(keep_others(records, files.volumes.values()));
             kept.snapshots = keep_snapshots(records, files.snapshots.values());
@@ -153,10 +157,21 @@ impl Relocation {
             stop_replication(records, &kept.revived, &mut kept.volumes);
             kept.revived_snapshots = drop_restored_snapshots(records, &files);
             kept.volumes.options.extend(count_pool_options_as_newer(records, &files.global));
-            // Without its note this node may have missed any change, so the others ask before they drop one.
-            kept.after = Some(noted_change(&host, records.pool).await.unwrap_or_default());
+            // Without its note, or with a damaged file, this node may lack any change, so the others ask before they drop one.
+            let last = noted_change(&host, records.pool).await;
+            kept.after = Some(last.filter(|_| kept.damage.is_none()).unwrap_or_default());
         }
         Ok(kept)
+    }
+
+    /// Without the note any volume that cannot be read may be the pool's.
+    fn damage_in(&self, loaded: &Loaded) -> Option<String> {
+        let is_unnoted = loaded.is_note_lost || !loaded.has_note;
+        let others = loaded.unreadable.iter().filter(|_| is_unnoted).map(|(name, reason)| Damage {
+            path: self.settings.workdir.join("vols").join(name.as_str()),
+            reason: reason.clone(),
+        });
+        Damage::describe(&Vec::from_iter(loaded.damage_of_pool.iter().cloned().chain(others)))
     }
 
     /// Another node would begin a pool of its own, and set the restored store aside.
@@ -254,6 +269,15 @@ fn answer(
     }
 }
 
+/// Why a node with a damaged file is no place for a restore.
+fn damaged_file(unusable: &str) -> String {
+    format!(
+        "nothing has been changed. {unusable}, so this node cannot tell what has changed there since the backup: \
+         a later volume would be deleted, and later bricks would end. Put it right, or restore on another node. --force \
+         takes what the backup has in its place"
+    )
+}
+
 /// Why a restore over the records at `url` would have no effect on a node that uses another service.
 fn not_in_use(url: &str, used: &str) -> String {
     format!(
@@ -282,6 +306,8 @@ struct KeptAtRestore {
     stopped_removals: Vec<VolumeName>,
     /// The node knows nothing of the pool, so nothing can be kept.
     has_lost_files: bool,
+    /// Names the node's files that cannot be used, so that what they say cannot be kept.
+    damage: Option<String>,
     /// The last change that the node's files hold; `None`: it is not known.
     after: Option<LastChange>,
 }

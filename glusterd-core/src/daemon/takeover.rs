@@ -221,7 +221,7 @@ impl Takeover {
         let bootstrap = self.bootstrap.as_ref()?;
         self.lineage.files.expect_other_pool();
         let mut is_decided = false;
-        if let Some(question) = self.against_beginning().await {
+        if let Some(question) = self.with_damage(self.against_beginning().await) {
             is_decided = self.decisions.made(&question).await == Some(Side::Files);
             if !is_decided && !bootstrap.has_begun(&self.loaded.view).await {
                 searching.notify_one();

@@ -109,7 +109,8 @@ pub async fn load_or_create(host: &dyn Host) -> Result<Identity, IdentityError> 
         );
     }
     if (in_use || is_damaged)
-        && let Some(node) = recovery::find(host, noted_node.or(store_owner(host).await)).await
+        && let Some(node) =
+            recovery::find(host, noted_node.or(store_owner(host).await.ok().flatten())).await
     {
         let pool = pool.unwrap_or_else(fresh_pool);
         let identity =

@@ -14,13 +14,17 @@ fn path(host: &dyn Host) -> String {
 }
 
 /// `None`: there is no store, or it does not say.
-pub async fn store_owner(host: &dyn Host) -> Option<NodeId> {
-    Uuid::try_parse(host.text_of(&path(host), BYTES_MAX).await.trim()).ok().map(NodeId)
+///
+/// # Errors
+/// The file is there and cannot be read.
+pub async fn store_owner(host: &dyn Host) -> std::io::Result<Option<NodeId>> {
+    let text = host.text_if_there(&path(host), BYTES_MAX).await?;
+    Ok(Uuid::try_parse(text.trim()).ok().map(NodeId))
 }
 
 /// Does nothing where there is no store. A store whose owner cannot be written down names none.
 pub async fn note_store_owner(host: &dyn Host, node: NodeId) {
-    if store_owner(host).await == Some(node) {
+    if store_owner(host).await.is_ok_and(|it| it == Some(node)) {
         return;
     }
     // Without hyphens, so that replacing a uuid in all files leaves this one.

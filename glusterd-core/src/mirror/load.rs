@@ -24,6 +24,9 @@ pub struct Loaded {
     /// [`Freshness::Stale`](crate::store::Freshness::Stale); only this node alive.
     pub view: View,
     pub damage: Vec<Damage>,
+    /// Of that, what a pool would lack for good if it began with these files: it is of peers, the pool's options, a session's
+    /// settings, or this daemon's own volumes and snapshots, whose folders would be removed.
+    pub damage_of_pool: Vec<Damage>,
     /// Against what this daemon wrote last.
     pub changes: Changes,
     /// Those of the changes that come out of a backup.
@@ -85,12 +88,6 @@ impl Loaded {
         view
     }
 
-    /// The first of the files with peers, the pool's options or a session's settings that cannot be used. `work`: the working directory.
-    pub fn damage_of_pool(&self, work: &Path) -> Option<&Damage> {
-        let places = ["peers", "options", "geo-replication"].map(|name| work.join(name));
-        self.damage.iter().find(|it| places.iter().any(|place| it.path.starts_with(place)))
-    }
-
     /// Every volume as if this daemon had never written it.
     pub fn all_by_others(&self) -> Vec<Changed<VolumeName>> {
         let volume = |(name, now): (&VolumeName, &FileState)| Changed {
@@ -123,14 +120,7 @@ impl Mirror {
         let mut report = Report::default();
         let mut found = Found { trash: self.trash_time(), ..Found::default() };
         let (note, mut beside) = (self.read_note(), BTreeMap::new());
-        let info = self.read("glusterd.info", &mut report, parse::glusterd_info);
-        let op_version = info.map_or(self.release.op_version_max(), |(_, op_version)| op_version);
-        let global = self.read("options", &mut report, |text| {
-            let global = parse::options(text, op_version)?;
-            found.options = Some(state_of_options(global.version, text));
-            Ok(global)
-        });
-        view.global = Arc::new(global.unwrap_or(Global { op_version, ..Global::default() }));
+        view.global = Arc::new(self.load_options(&mut found, &mut report));
         let own =
             Peer { id: me, hostnames: vec!["localhost".into()], state: PeerState::Befriended };
         Arc::make_mut(&mut view.peers).insert(me, own);
@@ -161,6 +151,7 @@ impl Mirror {
         }
         self.load_snapshots(&note, &mut view, &mut report);
         found.snapshots = self.snapshot_ids(&view, &note);
+        self.keep_unlisted(&note, &mut found, &mut report);
         found.is_trash_made_by_stock = self.is_trash_made_by_stock(&view);
         let changes = note.changes(&found);
         let backups = self.out_of_backup(&changes, &view, &beside, &note.names);
@@ -173,6 +164,11 @@ impl Mirror {
         let (is_note_lost, has_note) = (self.is_note_lost(), self.has_note());
         Loaded {
             view,
+            damage_of_pool: damage
+                .iter()
+                .filter(|it| self.is_of_pool(&it.path, &note))
+                .cloned()
+                .collect(),
             damage,
             changes,
             backups,
@@ -187,6 +183,45 @@ impl Mirror {
             is_note_lost,
             has_note,
         }
+    }
+
+    /// Those of the pool, with its op-version.
+    fn load_options(&self, found: &mut Found, report: &mut Report) -> Global {
+        let info = self.read("glusterd.info", report, parse::glusterd_info);
+        let op_version = info.map_or(self.release.op_version_max(), |(_, op_version)| op_version);
+        let global = self.read("options", report, |text| {
+            let global = parse::options(text, op_version)?;
+            found.options = Some(state_of_options(global.version, text));
+            Ok(global)
+        });
+        global.unwrap_or(Global { op_version, ..Global::default() })
+    }
+
+    /// What a folder lacks that cannot be listed to its end has not been deleted.
+    fn keep_unlisted(&self, note: &Note, found: &mut Found, report: &mut Report) {
+        let mut is_unlisted = |name: &str| {
+            let folder = self.work.join(name);
+            report.note(&folder, disk::check_listing(&folder)).is_none()
+        };
+        if is_unlisted("vols") {
+            let missing = note.own.iter().filter(|name| !found.volumes.contains_key(*name));
+            found.damaged.extend(missing.cloned());
+        }
+        if is_unlisted("snaps") {
+            for (name, id) in &note.snapshot_ids {
+                found.snapshots.entry(name.clone()).or_insert(*id);
+            }
+        }
+    }
+
+    /// See [`Loaded::damage_of_pool`].
+    fn is_of_pool(&self, damaged: &Path, note: &Note) -> bool {
+        let place = |name: &str| self.work.join(name);
+        let volumes = note.own.iter().map(|name| self.folder(name));
+        let mut own = volumes.chain(note.snapshots.iter().map(|name| self.snapshot_folder(name)));
+        ["peers", "options", "geo-replication"].iter().any(|it| damaged.starts_with(place(it)))
+            || ["vols", "snaps"].iter().any(|it| damaged == place(it))
+            || own.any(|it| it == damaged)
     }
 
     fn served_by_stock(
@@ -280,7 +315,7 @@ pub(super) fn load_volume(dir: &Path, name: &VolumeName) -> Result<(Volume, File
     // Progress of a task is not worth a volume.
     let volume = volume.or_else(|_| parse::volume(name, &info, &bricks, None));
     let mut volume = volume.map_err(|error| error.to_string())?;
-    // While quota is on the file has a first line, unless a power cut has emptied it.
+    // While quota is on the file has a first line, unless a power cut has emptied it or has left zeros at its end.
     let has_quota = volume.options.is_on("features.quota");
     let conf = match disk::read_bytes(&dir.join(quota::CONF)) {
         Err(error) if has_quota && error.kind() != io::ErrorKind::NotFound => {
@@ -288,7 +323,8 @@ pub(super) fn load_volume(dir: &Path, name: &VolumeName) -> Result<(Volume, File
         }
         conf => conf.ok(),
     };
-    if let Some(conf) = conf.filter(|conf| !(has_quota && conf.is_empty())) {
+    let is_cut = |conf: &[u8]| conf.ends_with(&[0]) && quota::parse(conf, "").is_err();
+    if let Some(conf) = conf.filter(|conf| !is_cut(conf)) {
         let cksum = disk::read(&dir.join(quota::CKSUM)).unwrap_or_default();
         volume.quota = quota::parse(&conf, &cksum)
             .map_err(|wrong| format!("{}: {wrong}", dir.join(quota::CONF).display()))?;
@@ -325,15 +361,8 @@ mod tests {
 
     #[test]
     fn what_cannot_be_read_does_not_pass_for_empty() {
-        let dir = tempfile::tempdir().unwrap();
-        let (mirror, note) =
-            (Mirror::new(dir.path(), None), dir.path().join(crate::mirror::note::NOTE));
-        let mut volume = sample::volume("v", &["/b"]);
-        volume.options.set("features.quota", "on");
-        let name = volume.name.clone();
-        let view =
-            View { freshness: crate::store::Freshness::Current, ..sample::view(vec![volume]) };
-        assert_eq!(mirror.apply(None, &view, |_| Default::default()).damage, []);
+        let (dir, mirror, name) = written();
+        let note = dir.path().join(crate::mirror::note::NOTE);
         let own = mirror.read_note().own;
         assert!(own.contains(&name) && mirror.load(sample::ME).view.volumes.contains_key(&name));
         std::fs::write(&note, [std::fs::read(&note).unwrap(), vec![0xff]].concat()).unwrap();
@@ -346,7 +375,52 @@ mod tests {
         }
         let loaded = mirror.load(sample::ME);
         assert!(loaded.is_note_lost && loaded.lost.contains(&name));
-        assert_eq!(loaded.damage_of_pool(dir.path()).unwrap().path, dir.path().join("peers"));
+        assert_eq!(loaded.damage_of_pool[0].path, dir.path().join("peers"));
+    }
+
+    /// A working directory in which this daemon has written the volume `v`, which has quota.
+    fn written() -> (tempfile::TempDir, Mirror, VolumeName) {
+        let dir = tempfile::tempdir().unwrap();
+        let mirror = Mirror::new(dir.path(), None);
+        let mut volume = sample::volume("v", &["/b"]);
+        volume.options.set("features.quota", "on");
+        let name = volume.name.clone();
+        let view =
+            View { freshness: crate::store::Freshness::Current, ..sample::view(vec![volume]) };
+        assert_eq!(mirror.apply(None, &view, |_| Default::default()).damage, []);
+        (dir, mirror, name)
+    }
+
+    #[test]
+    fn zeros_in_the_list_of_limits_do_not_cost_the_volume() {
+        let (_dir, mirror, name) = written();
+        let path = mirror.folder(&name).join(quota::CONF);
+        let header = std::fs::read(&path).unwrap();
+        for conf in [vec![], vec![0; 60], [header, vec![0; 17]].concat()] {
+            std::fs::write(&path, conf).unwrap();
+            let loaded = mirror.load(sample::ME);
+            assert!(loaded.view.volumes.contains_key(&name) && !loaded.beside[&name].quota);
+        }
+    }
+
+    /// Stock's daemon removes the trash when it deletes anything.
+    #[test]
+    fn nothing_was_deleted_from_a_folder_that_cannot_be_listed() {
+        let (dir, mirror, name) = written();
+        let mut note = mirror.read_note();
+        let snapshot = SnapshotName::parse("s").unwrap();
+        note.snapshots.insert(snapshot.clone());
+        note.snapshot_ids.insert(snapshot, Uuid::from_u128(5));
+        mirror.write_note(&note, &mut Report::default());
+        std::fs::remove_dir_all(dir.path().join("trash")).unwrap();
+        assert_eq!(mirror.load(sample::ME).changes.snapshots.len(), 1);
+        for folder in ["vols", "snaps"].map(|it| dir.path().join(it)) {
+            let _may_not_be_there = std::fs::remove_dir_all(&folder);
+            std::os::unix::fs::symlink(&folder, &folder).unwrap();
+        }
+        let Loaded { changes, lost, damage, .. } = mirror.load(sample::ME);
+        assert!(changes.volumes.is_empty() && changes.snapshots.is_empty(), "{changes:?}");
+        assert!(lost.contains(&name) && damage.len() == 2, "{damage:?}");
     }
 
     #[test]
@@ -364,6 +438,7 @@ mod tests {
             written_names: BTreeMap::new(),
             view: files.clone(),
             damage: Vec::new(),
+            damage_of_pool: Vec::new(),
             changes: Changes::default(),
             lost: BTreeSet::new(),
             unreadable: Vec::new(),

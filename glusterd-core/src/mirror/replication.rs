@@ -173,18 +173,17 @@ impl Mirror {
                 read => report.note(&folder.join(name), read).map(|it| utf8_or_latin1(&it)),
             };
             let (status, conf) = (read("monitor.status").unwrap_or_default(), read("gsyncd.conf"));
-            let conf = conf.and_then(|conf| match has_bricks && !Path::new(&note).exists() {
-                true => {
-                    report.note(&folder.join("gsyncd.conf"), unless_lost(conf, &status, &folder))
-                }
-                false => Some(conf),
-            });
+            let files = ["monitor.status", "gsyncd.conf"].map(|name| folder.join(name));
+            let is_backup = !is_by_stock && are_restored(&files, Path::new(&note));
+            let note = disk::read(Path::new(&note)).ok().filter(|it| !it.contains('\0'));
+            let mut if_whole = |conf| report.note(&files[1], unless_lost(conf, &status, &folder));
+            let conf = match has_bricks && note.is_none() {
+                true => conf.and_then(&mut if_whole),
+                false => conf,
+            };
             let found = conf.as_ref().and_then(|conf| as_files_say(session, &status, conf));
             let is_lost = has_bricks && conf.is_none();
             let conf = conf.unwrap_or_default();
-            let files = ["monitor.status", "gsyncd.conf"].map(|name| folder.join(name));
-            let is_backup = !is_by_stock && are_restored(&files, Path::new(&note));
-            let note = disk::read(Path::new(&note)).ok();
             let is_noted = found.as_ref().zip(note.as_ref()).is_some_and(|(found, note)| {
                 let of_former_build =
                     ReplicationSession { settings: lines_of(&conf).collect(), ..found.clone() };
@@ -192,6 +191,10 @@ impl Mirror {
                     .map(|it| format!("{:016x}", digest(&session_text(it))));
                 note.lines().any(|line| digests.iter().any(|digest| digest == line))
             });
+            // The service puts such a file right, but no pool may begin with it.
+            if has_bricks && !is_lost && !is_noted {
+                if_whole(conf.clone());
+            }
             session.settings = settings(&conf);
             session.may_be_incomplete = !is_noted && (note.is_none() || !has_bricks);
             // A power cut may have emptied the settings. Without them a session could delete files at the other site.
@@ -342,9 +345,11 @@ mod tests {
         std::fs::create_dir_all(Path::new(&noted).parent().unwrap()).unwrap();
         std::fs::write(&noted, note(&volume.sessions[0], &volume.sessions[0])).unwrap();
         std::fs::write(&conf, "").unwrap();
-        assert_eq!(load(&mut volume), (false, 0), "a power cut has emptied them");
+        assert_eq!(load(&mut volume), (false, 1), "a power cut has emptied them");
         std::fs::write(&conf, [0; 60]).unwrap();
-        assert_eq!(load(&mut volume), (false, 0), "or has left zeros");
+        assert_eq!(load(&mut volume), (false, 1), "or has left zeros");
+        std::fs::write(&noted, "").unwrap();
+        assert_eq!(load(&mut volume), (false, 1), "and has emptied the note as well");
         std::fs::remove_file(&noted).unwrap();
         assert_eq!(load(&mut volume), (false, 1), "in stock's file");
         std::fs::write(&noted, "").unwrap();

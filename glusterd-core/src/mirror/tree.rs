@@ -53,6 +53,20 @@ pub struct Report {
     pub damaged: BTreeSet<VolumeName>,
 }
 
+impl Damage {
+    /// The start of a sentence that names these files, with the reason of the first one. `None`: there are none.
+    pub fn describe(all: &[Damage]) -> Option<String> {
+        const NAMED_MAX: usize = 20;
+        let (first, others) = all.split_first()?;
+        let mut text = format!("{} cannot be used ({})", first.path.display(), first.reason);
+        text.extend(others.iter().take(NAMED_MAX).map(|it| format!(", nor {}", it.path.display())));
+        if others.len() > NAMED_MAX {
+            text += ", nor further ones that 'glusterd check' names";
+        }
+        Some(text)
+    }
+}
+
 impl Report {
     /// Whether anyone must be told to fetch volfiles again.
     pub fn changed_volfiles(&self) -> bool {

@@ -320,10 +320,12 @@ impl Supervisor {
         }
         let made = self.host.make_dirs(&format!("{}/coordination/sessions", dirs.work)).await;
         made.map_err(|error| format!("{path}: {error}"))?;
-        self.host.write(&path, text.as_bytes()).await.map_err(|error| format!("{path}: {error}"))
+        let written = self.host.write_synced(&path, text.as_bytes()).await;
+        written.map_err(|error| format!("{path}: {error}"))
     }
 
-    /// Workers read it while they run, and their monitor has a line of its own in it.
+    /// Workers read it while they run, and their monitor has a line of its own in it. It is flushed, since an empty one means the
+    /// default settings.
     async fn write_conf(&self, local: LocalSession<'_>) -> Result<(), String> {
         let LocalSession { volume, session, .. } = local;
         let path = conf_file(self.host.dirs(), volume, session);
@@ -333,7 +335,8 @@ impl Supervisor {
             return Ok(());
         }
         self.make_folder(&local.folder(self.host.dirs())).await?;
-        self.host.write(&path, text.as_bytes()).await.map_err(|error| format!("{path}: {error}"))
+        let written = self.host.write_synced(&path, text.as_bytes()).await;
+        written.map_err(|error| format!("{path}: {error}"))
     }
 
     async fn write_state(&self, local: LocalSession<'_>) -> Result<(), String> {

@@ -265,6 +265,47 @@ fn a_service_that_does_not_know_the_pool_is_not_believed() {
     has_both(&pool);
 }
 
+/// A fault of the disk has hit the service and one file of a volume. A pool that began without that volume would remove its folder.
+#[test]
+fn no_pool_begins_unasked_without_a_volume_that_cannot_be_read() {
+    for (mut pool, other_doubt) in
+        [(formed(1, 61), ""), (formed(3, 62), "knows nothing of the pool")]
+    {
+        let pairs = [
+            ("volname", "v"),
+            ("count", "1"),
+            ("type", "0"),
+            ("transport", "tcp"),
+            ("bricks", "h1:/bricks/v"),
+            ("force", "1"),
+        ];
+        done(pool.begin(0, CREATE, &pairs));
+        pool.settle();
+        (0..pool.nodes.len()).for_each(|at| pool.kill(at));
+        pool.exchange_service(Mem::new());
+        let folder = pool.nodes[0].work().join("vols/v");
+        fs::rename(folder.join("bricks"), folder.join("aside")).unwrap();
+        let options = pool.nodes[0].work().join("options");
+        let whole_options = fs::read(&options).unwrap();
+        fs::write(&options, [0xff; 9]).unwrap();
+        pool.start(0);
+        let question = asked(&pool, 0).expect("something is asked");
+        let parts = ["options cannot be used", "vols/v,", other_doubt];
+        assert!(parts.iter().all(|part| question.contains(part)), "{question}");
+        pool.kill(0);
+        fs::write(&options, whole_options).unwrap();
+        fs::rename(folder.join("aside"), folder.join("bricks")).unwrap();
+        pool.start(0);
+        if !other_doubt.is_empty() {
+            decide(&pool, 0, "files");
+        }
+        pool.until("it has the volume", |pool| {
+            *pool.parts(0).store.readiness().borrow() == Readiness::Ready
+                && pool.view(0).volume("v").is_some()
+        });
+    }
+}
+
 const SET: u32 = 12;
 
 /// An option of the whole pool.

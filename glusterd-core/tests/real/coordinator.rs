@@ -289,8 +289,14 @@ fn a_restore_that_would_not_count_or_would_hide_files_is_refused() {
     let refused = without_url("local:");
     assert!(refused.exit != 0 && refused.err.contains("This node uses etcd://"), "{refused:?}");
     assert_eq!(without_url(url).exit, 0);
-    assert_eq!(field.node(1).sh("cd /var/lib/glusterd && rm -r vols peers coordination").exit, 0);
     let restore = format!("restore --replace /run/before.json {url}");
+    for damage in ["rm -r vols/v/bricks", ": > coordination/mirror.info"] {
+        assert_eq!(field.node(1).sh(&format!("cd /var/lib/glusterd && {damage}")).exit, 0);
+        let refused = coordinator(&field, 1, &restore);
+        assert!(refused.exit != 0 && refused.err.contains("vols/v cannot be used"), "{refused:?}");
+    }
+    assert_eq!(coordinator(&field, 1, &format!("{restore} --force")).exit, 0);
+    assert_eq!(field.node(1).sh("cd /var/lib/glusterd && rm -r vols peers coordination").exit, 0);
     let refused = coordinator(&field, 1, &restore);
     assert!(refused.exit != 0 && refused.err.contains("has lost its files"), "{refused:?}");
     assert_eq!(coordinator(&field, 1, &format!("{restore} --force")).exit, 0);

@@ -233,6 +233,24 @@ fn a_forced_quorum_that_was_cut_off_is_finished_by_repeating_it() {
     assert!(node.sh(force).out.contains("nothing has to be forced"));
 }
 
+/// One tells whether the store was copied from another node, the other whether the files still have to be compared with the pool.
+#[test]
+fn notes_about_the_store_that_cannot_be_read_do_not_pass_for_none() {
+    let field = Field::pool(Plan::of(Backend::Local, 2), 2);
+    field.must(1, "volume create a node1:/srv/b/a force");
+    for note in ["local/owner", "came-from"] {
+        let (node, path) = (field.node(1), format!("/var/lib/glusterd/coordination/{note}"));
+        node.end("TERM");
+        assert_eq!(node.sh(&format!("rm -f {path} && ln -s {path} {path}")).exit, 0);
+        field.start(1);
+        holds(&field, 1, &[&format!("{note} cannot be read")]);
+        node.end("TERM");
+        assert_eq!(node.sh(&format!("rm {path}")).exit, 0);
+        field.start(1);
+        field.must_soon(1, "volume set a user.mark 1");
+    }
+}
+
 /// Of two nodes the second one was forced to go on alone, and has moved since. The first one, which was the only master, returns.
 #[test]
 fn a_master_that_returns_late_changes_nothing() {
@@ -286,8 +304,17 @@ fn a_node_that_misses_a_move_does_not_split_the_pool() {
 
     holds(&field, 3, &[ELSEWHERE]);
     field.node(3).end("TERM");
-    let forced = field.node(3).sh("glusterd coordinator force-new-quorum --yes");
-    assert!(forced.exit == 1 && forced.err.contains(ELSEWHERE), "{forced:?}");
+    // Damaged files do not switch that check off.
+    for (emptied, why) in
+        [("", ELSEWHERE), ("glusterd.info", ELSEWHERE), ("peers/*", "cannot be used")]
+    {
+        let forced = field.node(3).sh(&format!(
+            "cd /var/lib/glusterd && for file in {emptied}; do cp -p $file /run/saved.${{file##*/}} && : > $file; done
+             glusterd coordinator force-new-quorum --yes; status=$?
+             for file in {emptied}; do cp -p /run/saved.${{file##*/}} $file; done; exit $status"
+        ));
+        assert!(forced.exit == 1 && forced.err.contains(why), "{emptied}: {forced:?}");
+    }
     choose(&field, &[3], &url);
     field.start(3);
     is_one_pool(&field, &ran);
