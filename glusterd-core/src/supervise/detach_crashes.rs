@@ -46,6 +46,10 @@ impl Supervisor {
             self.serving.alone(end).await;
         }
         self.reload_before_detach(view, process).await;
+        // The waits above may have used up the time in which a crash counts.
+        if let Some(detach) = self.detaches.lock().get_mut(&process.pid) {
+            detach.at = Instant::now();
+        }
     }
 
     /// Starts the bitrot daemon if [`Supervisor::prepare_detach`] has ended it. Failures are logged.

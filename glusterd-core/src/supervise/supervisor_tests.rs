@@ -556,6 +556,30 @@ async fn a_suspended_brick_comes_back_unless_another_takes_its_place() {
     assert_eq!(node.running(), all[1..], "an administrator has stopped it");
 }
 
+/// The brick would start again by itself before the command has heard of its stop.
+#[tokio::test(start_paused = true)]
+async fn a_suspension_is_answered_while_the_start_of_the_bitrot_daemon_waits() {
+    let mut node = SupervisedNode::new(vec![volume("v", &["/bricks/a", "/bricks/b"])]).await;
+    Arc::make_mut(&mut node.view.global).options.set("cluster.brick-multiplex", "on");
+    node.change("v", |v| v.options.set("features.bitrot", "on"));
+    node.converge().await;
+    node.host.set_faults(Faults { ignores_term: true, ..Faults::default() });
+    let has_bitrot_daemon = || node.running().iter().any(|it| it == "v:bitd");
+    let suspend = async {
+        let v = name("v");
+        let suspend = node.supervisor.suspend_brick(&node.view, &v, "/bricks/a");
+        tokio::time::timeout(REPLACED_MAX / 2, suspend).await.unwrap().unwrap();
+        assert!(!has_bitrot_daemon());
+    };
+    let other_service = async {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        node.supervisor.serving.alone(tokio::time::sleep(2 * REPLACED_MAX)).await;
+    };
+    tokio::join!(suspend, other_service);
+    tokio::time::sleep(REPLACED_MAX).await;
+    assert!(has_bitrot_daemon());
+}
+
 /// The command's time runs out while a brick is slow to end.
 #[tokio::test(start_paused = true)]
 async fn a_stop_that_nobody_waits_for_is_finished_and_can_be_taken_back() {
