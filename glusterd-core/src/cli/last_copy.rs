@@ -4,10 +4,10 @@
 //! has crashed may be started again.
 
 use super::common::{PoolStatus, set_of};
-use super::missing_mounts::bricks_lacking_mounts;
 use super::new_copies::{copies_that_count, empty_copies, lacking_names};
 use super::restarted::await_returning_mounts;
-use crate::host::FragmentVersions;
+use super::staying_bricks::bricks_lacking_mounts;
+use crate::host::{FragmentVersions, TOO_MANY_UNHEALED};
 use crate::model::{Brick, Kind, Layout, NodeId, Refusal, Status, Volume, daemon_port};
 use crate::ops::{
     ContactPort, FindMounts, FindUnhealed, GetFragmentVersions, GetStatus, NodeError, PlanContext,
@@ -81,7 +81,7 @@ fn refuse_silent<T>(
 /// may leave.
 ///
 /// # Errors
-/// One of them is the last of its set that runs, has files that none of the others has in full, or runs and does not say.
+/// One of them is the last of its set that runs, has files that none of the others has in full, has too many to heal for a look, or runs and does not say.
 pub async fn refuse_last_copies(
     cx: &PlanContext<'_>,
     volume: &Volume,
@@ -118,7 +118,7 @@ pub async fn refuse_last_copies(
                 );
                 return Err(refusal(volume, leaving, &why));
             }
-            Err(error) if runs => {
+            Err(error) if runs || error.text().contains(TOO_MANY_UNHEALED) => {
                 let why = format!("may have files that no other copy has ({})", error.text());
                 return Err(refusal(volume, leaving, &why));
             }

@@ -5,31 +5,26 @@
 //! serves it: a mount of a folder reaches a new brick only after the rebalance, and behind NAT one machine may count as two. Stock's daemon never looks.
 
 use super::absent_daemons::{first_without_daemon, names_of_away, refuse_unseen_mounts};
-use super::common::{holders, set_of};
+use super::brick_mounts::{BrickMounts, CONNECT_TIME, NAMED_MAX, NEW_BRICK_TIME, PAUSE};
 use super::relayed_mounts::RelayedMounts;
 use super::restarted::await_returning_mounts;
 use crate::health::MountsByBrick;
 use crate::model::{Brick, NodeId, Refusal, Volume};
 use crate::ops::{
-    ContactHost, FindMounts, FindServed, FindStranded, NodeError, OTHER_NETWORK, PlanContext,
+    ContactHost, FindServed, FindStranded, HostFacts, LocateHosts, NodeError, OTHER_NETWORK,
+    PlanContext,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Mounts that have just heard of a brick, or have lost one, connect within this time.
-pub(super) const CONNECT_TIME: Duration = Duration::from_secs(15);
 /// A mount notices within this time that its server's address has moved to another machine, and connects anew.
 const RECONNECT_TIME: Duration = Duration::from_secs(30);
 /// Mounts, bricks and daemons give up a connection within this time on which nothing arrives any more.
 const SILENCE_TIME: Duration = Duration::from_secs(45);
-/// A mount tries every three seconds to reach a brick.
-const NEW_BRICK_TIME: Duration = Duration::from_secs(10);
-pub(super) const PAUSE: Duration = Duration::from_millis(500);
-/// A refusal names so many machines.
-pub(super) const NAMED_MAX: usize = 5;
 
 pub const FORCE_GOES_ON: &str = "'force' goes on without them.";
+pub const FORCE_FOR_COMMIT: &str = "'force' in the place of 'commit' goes on without them.";
 
 /// A set of bricks at which fewer machines have mounts than at another one.
 #[derive(Debug, PartialEq)]
@@ -49,11 +44,12 @@ pub async fn refuse_missing_mounts(
     after: &Volume,
     way_around: &str,
 ) -> Result<(), Refusal> {
-    let (away, mut nodes) = (names_of_away(cx).next(), holders(cx.view, after));
-    let (name, begun, mut found) = (&after.name, Instant::now(), BTreeMap::new());
+    let (away, mut mounts) = (names_of_away(cx).next(), BrickMounts::of_volume(cx, after));
+    let (name, begun) = (&after.name, Instant::now());
     loop {
-        keep_latest(&mut found, mounts_at_bricks(cx, after, &mut nodes).await);
-        let Some(MissedSet { first_brick, machines }) = missed_set(after, &found) else {
+        mounts.look(cx, after).await;
+        mounts.forget_silent_nodes();
+        let Some(MissedSet { first_brick, machines }) = missed_set(after, &mounts.found) else {
             return Ok(());
         };
         if away.is_none() && cx.begun.elapsed() >= RECONNECT_TIME {
@@ -100,73 +96,6 @@ pub async fn await_stranded_mounts(cx: &PlanContext<'_>, volume: &Volume) {
         tokio::time::sleep(PAUSE).await;
     }
     tracing::warn!(volume = %volume.name, ?nodes, "mounts that these nodes do not reach may not hear of the change");
-}
-
-/// Waits up to 10 seconds until the mounts of the bricks at `positions` are at the running bricks of their sets too. A mount that has yet
-/// to reach the brick of the last change would lose its quorum with these.
-pub async fn await_mounts_at_sets(cx: &PlanContext<'_>, volume: &Volume, positions: &[usize]) {
-    if !volume.is_started() || volume.layout.leaf() == 1 {
-        return;
-    }
-    let set = |at: usize| set_of(volume, at).map(|(_, brick)| brick);
-    let (mut nodes, begun) = (holders_of_sets(cx, volume, positions), Instant::now());
-    while begun.elapsed() < NEW_BRICK_TIME {
-        let found = mounts_at_bricks(cx, volume, &mut nodes).await;
-        let count = |brick: &Brick| Some(found.get(&brick.node)?.get(&brick.path)?.len());
-        let is_missed =
-            |at: &usize| set(*at).filter_map(count).any(|it| Some(it) < count(&volume.bricks[*at]));
-        if !positions.iter().any(is_missed) {
-            return;
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
-    tracing::warn!(volume = %volume.name, "some mounts do not reach all bricks that stay, and may lose their quorum");
-}
-
-fn holders_of_sets(cx: &PlanContext<'_>, volume: &Volume, positions: &[usize]) -> Vec<NodeId> {
-    let bricks = || positions.iter().flat_map(|at| set_of(volume, *at));
-    let mut nodes = holders(cx.view, volume);
-    nodes.retain(|node| bricks().any(|(_, brick)| brick.node == *node));
-    nodes
-}
-
-/// The ids of the running bricks that lack a mount of the one at `at`, as behind a firewall. A client that is just connecting or leaving
-/// does not count, since the bricks are asked twice.
-pub async fn bricks_lacking_mounts(
-    cx: &PlanContext<'_>,
-    volume: &Volume,
-    at: usize,
-) -> BTreeSet<String> {
-    let mut nodes = holders_of_sets(cx, volume, &[at]);
-    let first = lacking_mounts(volume, at, &mounts_at_bricks(cx, volume, &mut nodes).await);
-    if first.is_empty() {
-        return first;
-    }
-    tokio::time::sleep(PAUSE).await;
-    &first & &lacking_mounts(volume, at, &mounts_at_bricks(cx, volume, &mut nodes).await)
-}
-
-/// A brick sees the containers of its own node without their address translation. So only an address counts that a further brick sees
-/// too, or that of a mount while the brick has none; and each one that this brick alone sees makes up for one.
-fn lacking_mounts(
-    volume: &Volume,
-    at: usize,
-    found: &BTreeMap<NodeId, MountsByBrick>,
-) -> BTreeSet<String> {
-    let mounts = |brick: &Brick| found.get(&brick.node)?.get(&brick.path);
-    let Some(leaving) = mounts(&volume.bricks[at]) else { return BTreeSet::new() };
-    let staying = set_of(volume, at).filter(|(it, _)| *it != at);
-    let staying = Vec::from_iter(staying.filter_map(|(_, it)| Some((&it.id, mounts(it)?))));
-    let is_shared = |address: &String| staying.iter().any(|(_, it)| it.contains(address));
-    let is_unique = |address: &&String| {
-        !leaving.contains(*address)
-            && staying.iter().filter(|(_, it)| it.contains(*address)).count() == 1
-    };
-    let lacks = |own: &BTreeSet<String>| {
-        let lacking = leaving.difference(own).filter(|it| own.is_empty() || is_shared(it));
-        own.len() < leaving.len() && lacking.count() > own.iter().filter(is_unique).count()
-    };
-    staying.iter().filter(|(_, own)| lacks(own)).map(|(id, _)| (*id).clone()).collect()
 }
 
 /// Waits for mounts that no daemon serves: ten seconds, and if there is a `way_around` until the command is 45 seconds old. Those of a member
@@ -244,7 +173,7 @@ pub async fn refuse_mounts_of_absent_member(
     Err(Refusal::staged(format!(
         "Mounts of {} on {machines} seem to have no connection to a glusterd that is in the pool now, and would fail once the \
          bricks have ended. They may get their volfiles from {away}, which is away: bring glusterd back there, or mount from \
-         another node. 'force' in the place of 'commit' goes on without them.",
+         another node. {FORCE_FOR_COMMIT}",
         volume.name
     )))
 }
@@ -291,11 +220,12 @@ async fn lasting(
     find: FindUnserved,
 ) -> Option<String> {
     await_returning_mounts(cx, volume).await;
-    let (mut nodes, begun, mut mounts) =
-        (holders(cx.view, volume), Instant::now(), BTreeMap::new());
-    let mut relayed = RelayedMounts::default();
+    let (mut at_bricks, begun) = (BrickMounts::of_volume(cx, volume), Instant::now());
+    let (mut relayed, mut located) = (RelayedMounts::default(), Vec::new());
     loop {
-        keep_latest(&mut mounts, mounts_at_bricks(cx, volume, &mut nodes).await);
+        at_bricks.look(cx, volume).await;
+        at_bricks.forget_silent_nodes();
+        let mounts = &at_bricks.found;
         if mounts.values().flat_map(BTreeMap::values).all(BTreeSet::is_empty) {
             return None;
         }
@@ -306,10 +236,11 @@ async fn lasting(
         }
         let mut served = served.into_iter().filter_map(|(_, it)| it.ok()).flatten().collect();
         if volume.restricts_clients() {
-            drop_strangers(&mut served, &mounts);
+            drop_strangers(&mut served, mounts);
         }
-        let machines = find(&mounts, &served);
-        if machines.is_empty() || relayed.look(cx, volume, &mounts).await {
+        count_members_once(cx, volume, &mut served, &mut located).await;
+        let machines = find(mounts, &served);
+        if machines.is_empty() || relayed.look(cx, volume, mounts).await {
             return None;
         }
         if begun.elapsed() >= time {
@@ -330,25 +261,33 @@ fn drop_strangers(served: &mut BTreeSet<String>, mounts: &BTreeMap<NodeId, Mount
     served.retain(|at| NodeId::parse(at).is_some() || is_let_in(at) || elsewhere.contains(at));
 }
 
-/// Nodes that do not answer are taken out of `nodes`: each further look would wait as long again for them.
-pub(super) async fn mounts_at_bricks(
+/// A node that is served under its uuid and under an address, as for a second mount or a user's fetch, would count in place of a
+/// machine that is cut off. `located`: the names that earlier calls have resolved.
+async fn count_members_once(
     cx: &PlanContext<'_>,
     volume: &Volume,
-    nodes: &mut Vec<NodeId>,
-) -> BTreeMap<NodeId, MountsByBrick> {
-    let found = cx.ask_all(nodes.clone(), FindMounts { volume: volume.name.to_string() }).await;
-    let found: BTreeMap<NodeId, MountsByBrick> =
-        found.into_iter().filter_map(|(node, it)| Some((node, it.ok()?))).collect();
-    nodes.retain(|node| found.contains_key(node));
-    found
-}
-
-/// The last answer of a brick stands while it is silent: a busy brick has not lost its mounts. A silent node is not asked again, so
-/// its answers go.
-fn keep_latest(known: &mut BTreeMap<NodeId, MountsByBrick>, now: BTreeMap<NodeId, MountsByBrick>) {
-    known.retain(|node, _| now.contains_key(node));
-    for (node, bricks) in now {
-        known.entry(node).or_default().extend(bricks);
+    served: &mut BTreeSet<String>,
+    located: &mut Vec<HostFacts>,
+) {
+    let members = Vec::from_iter(served.iter().filter_map(|it| NodeId::parse(it)));
+    if members.is_empty() || members.len() == served.len() {
+        return;
+    }
+    let names = |node: NodeId| {
+        let of_peer = cx.view.peers.get(&node).into_iter().flat_map(|it| &it.hostnames);
+        of_peer.chain(volume.local_bricks(node).map(|(_, brick)| &brick.host))
+    };
+    let mut hosts = BTreeSet::from_iter(members.iter().flat_map(|it| names(*it)).cloned());
+    hosts.retain(|name| located.iter().all(|it| it.name != *name));
+    if !hosts.is_empty() {
+        let found = cx.ask_here(LocateHosts { hosts: Vec::from_iter(hosts) }).await;
+        located.extend(found.unwrap_or_default());
+    }
+    for node in members {
+        let own = located.iter().filter(|host| names(node).any(|it| *it == host.name));
+        if own.flat_map(|host| &host.addresses).any(|it| served.contains(it)) {
+            served.remove(&node.to_string());
+        }
     }
 }
 
@@ -456,30 +395,5 @@ mod tests {
         check(["ab", "ab", "cd", "cd"], false, None);
         check(["ab", "ab", "-", "-"], false, None);
         check(["ab", "ab", "a", "a"], true, None);
-    }
-
-    #[test]
-    fn a_brick_lacks_a_mount_that_two_others_have() {
-        let check = |seen: [&str; 3], want: usize| {
-            let volume = crate::supervise::sample::numbered(&["/a", "/b", "/c"]);
-            let mut volume = Volume { layout: Layout { replica: 3, ..volume.layout }, ..volume };
-            volume.layout.kind = Kind::Replicate;
-            let row = |(brick, seen): (&Brick, &str)| {
-                (brick.path.clone(), seen.split_whitespace().map(str::to_owned).collect())
-            };
-            let found =
-                [(volume.bricks[0].node, volume.bricks.iter().zip(seen).map(row).collect())].into();
-            assert_eq!(lacking_mounts(&volume, 0, &found).len(), want, "{seen:?}");
-        };
-        check(["x y", "x y", "x"], 1);
-        check(["x", "x", ""], 1);
-        check(["x", "", ""], 2);
-        // Containers on the node of the first brick, and on that of the last one.
-        check(["c1 c2", "node", "node"], 0);
-        check(["node", "node", "c1"], 0);
-        check(["c1 c2 n3", "n1 n3", "n1 c3"], 0);
-        // Each node has a mount, and its own name at a loopback address.
-        check(["lo n2 n3", "n1 lo n3", "n1 n2 lo"], 0);
-        check(["lo n2 n3 x", "n1 lo n3 x", "n1 n2 lo"], 1);
     }
 }

@@ -15,7 +15,7 @@ use crate::model::{
 use crate::ops::scripted::{FRESH, ScriptedNodes, of_older_build};
 use crate::ops::{
     AwaitClients, BrickStatus, HostFacts, LocateHosts, NodeRequest, NodeResponse, NodeStatus,
-    Operation, RebalanceState,
+    Operation, RebalanceState, RetireBrick,
 };
 use crate::options::NodeFacts;
 use crate::rpc::Dict;
@@ -741,4 +741,54 @@ fn no_copy_leaves_while_one_that_runs_does_not_show_its_root() {
     let op = replace("GF_REPLACE_OP_COMMIT_FORCE", "h1:/b0", "h1:/new");
     let (text, _) = commit_on(&nodes, &op, &pool(replicated(3), 3, |_| ())).unwrap_err();
     assert!(text.starts_with("The brick h2:/b1 could not be asked"), "{text}");
+}
+
+/// Bricks `/b0`, which leaves and whose look at what waits to be healed fails with `why`, and `/b1`.
+fn with_unexamined_copy(runs: bool, why: &str) -> ScriptedNodes<'_> {
+    ScriptedNodes::new(move |at, asked| match (asked, respond(at, asked)) {
+        (NodeRequest::FindUnhealed(_), _) => NodeResponse::Refused { text: why.into(), errno: 5 },
+        (NodeRequest::GetBrickRoot(it), _) if it.path == "/b0" && why == FAILED_DISK => {
+            NodeResponse::Refused { text: why.into(), errno: 5 }
+        }
+        (_, NodeResponse::Status(mut status)) => {
+            status.bricks[0].online = runs;
+            NodeResponse::Status(status)
+        }
+        (NodeRequest::RetireBrick(RetireBrick { warning: Some(text), .. }), _) => {
+            NodeResponse::Refused { text: text.clone(), errno: 0 }
+        }
+        (_, response) => response,
+    })
+}
+
+const BACKLOG: &str = "more than 100000 files wait to be healed";
+const BAD_FILE: &str = "Structure needs cleaning";
+const FAILED_DISK: &str = "Input/output error";
+
+#[test]
+fn a_copy_that_is_down_stays_if_it_has_too_much_to_heal_for_a_look() {
+    let mut dict = request(&[("command", "5"), ("replica-count", "1"), ("brick1", "h1:/b0")]);
+    dict.set_int("count", 1);
+    let (op, view) = (RemoveBrick::parse(&dict).unwrap(), pool(replicated(2), 2, |_| ()));
+    commit_on(&with_unexamined_copy(false, FAILED_DISK), &op, &view).unwrap();
+    let (text, _) = commit_on(&with_unexamined_copy(false, BACKLOG), &op, &view).unwrap_err();
+    assert!(text.contains(BACKLOG), "{text}");
+}
+
+/// The brick is emptied next.
+#[tokio::test]
+async fn a_brick_that_cannot_be_examined_is_stopped_at_once_only_if_its_disk_has_failed() {
+    let op = replace("GF_RESET_OP_START", "h1:/b0", "h1:/b0");
+    let view = pool(replicated(3), 3, |it| it.options.set("cluster.quorum-type", "none"));
+    for (runs, why, is_refused) in [
+        (false, FAILED_DISK, false),
+        (true, FAILED_DISK, false),
+        (false, BAD_FILE, false),
+        (true, BAD_FILE, true),
+        (false, BACKLOG, true),
+    ] {
+        let refusal = commit_on(&with_unexamined_copy(runs, why), &op, &view).err();
+        assert_eq!(refusal.is_some(), is_refused, "{runs} {why}: {refusal:?}");
+        assert!(refusal.is_none_or(|(text, _)| text.contains(why) && text.contains("again")));
+    }
 }

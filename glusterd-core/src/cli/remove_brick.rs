@@ -12,13 +12,13 @@ use super::folder_attributes::refuse_lost_attributes;
 use super::hosts::find_bricks;
 use super::last_copy::{refuse_last_copies, refuse_quorum_of_fewer, status_of_sets};
 use super::missing_mounts::{
-    FORCE_GOES_ON, await_mounts_at_sets, await_stranded_mounts, refuse_cut_off_mounts,
-    refuse_missing_mounts, refuse_mounts_of_absent_member,
+    FORCE_GOES_ON, await_stranded_mounts, refuse_cut_off_mounts, refuse_missing_mounts,
+    refuse_mounts_of_absent_member,
 };
 use super::motion::{new_task, refuse_possible_task, refuse_unfit_clients};
 use super::remove_layout::{Leaving, layout_after, leaving};
 use super::replication::{refuse_renumbered_locks, refuse_while_replicating};
-use super::staying_sets::refuse_unreached_sets;
+use super::staying_bricks::{await_mounts_at_sets, refuse_unreached_sets};
 use super::thin_arbiter::refuse_lost_votes;
 use super::unmoved_files::refuse_unmoved_files;
 use crate::model::{Brick, DefragStatus, Kind, Progress, Refusal, Task, TaskKind, Volume};

@@ -20,11 +20,12 @@ use super::last_copy::{
     refuse_last_copies, refuse_lost_quorum, refuse_needed_fragments, status_of_sets,
 };
 use super::missing_mounts::{
-    await_mounts_at_sets, await_stranded_mounts, refuse_cut_off_mounts, refuse_mounts_of_old_brick,
+    await_stranded_mounts, refuse_cut_off_mounts, refuse_mounts_of_old_brick,
 };
 use super::motion::refuse_former_task;
 use super::replacement_marks::{mark_replacement, mark_reset};
 use super::replication::refuse_while_replicating;
+use super::staying_bricks::await_mounts_at_sets;
 use super::stopped_copy::stop_for_reset;
 use crate::model::{Brick, BrickSpec, DefragStatus, Kind, Refusal, Volume, overlaps};
 use crate::ops::{Access, Commit, JoiningBricks, Operation, PlanContext};

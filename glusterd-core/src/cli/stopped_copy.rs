@@ -1,21 +1,25 @@
 //! `reset-brick … start`: stops a brick, but is refused once if the brick has files that no other one has in full, or mounts need it.
 //!
 //! The brick is emptied next, and stock's daemon does not look. The command is also the way to give such files up, and the way to stop a brick
-//! whose disk has failed. So only harm that was found counts, and the command goes on when it is given again (decision 0153).
+//! whose disk has failed. So a failed disk is no reason to refuse, and the command goes on when it is given again (decisions 0153 and 0177).
 
 use super::common::{PRE_VALIDATION, PoolStatus, blamed, set_of};
 use super::corrupted_files::find_last_intact;
 use super::last_copy::{
     find_lost_quorum, find_needed_fragment, find_silent_thin_arbiter, status_of_sets,
 };
-use super::missing_mounts::await_mounts_at_sets;
 use super::new_copies::{copies_that_count, empty_copies};
-use crate::model::{Kind, Refusal, Volume};
-use crate::ops::{FindUnhealed, PlanContext, RetireBrick};
+use super::staying_bricks::await_mounts_at_sets;
+use crate::host::TOO_MANY_UNHEALED;
+use crate::model::{Brick, Kind, Refusal, Volume};
+use crate::ops::{FindUnhealed, GetBrickRoot, NodeError, PlanContext, RetireBrick};
 use std::time::Duration;
 
 /// A disk that has failed may never answer.
 const LOOK_BOUND: Duration = Duration::from_secs(3);
+/// For the files that wait to be healed, which may be many.
+const INDEX_BOUND: Duration = Duration::from_secs(12);
+const TOO_SLOW: &str = "the look at it takes too long";
 /// The look at the quorum waits for mounts that come back, and for a thin arbiter whose machine is off.
 const QUORUM_BOUND: Duration = Duration::from_secs(12);
 
@@ -65,24 +69,64 @@ async fn warning(cx: &PlanContext<'_>, volume: &Volume, at: usize) -> Option<Str
     (!harm.is_empty()).then(|| format!("{harm}. To stop it all the same, give this command again"))
 }
 
-/// Sentences that name a file which waits to be healed from this brick alone. `status`: `None` if the bricks have not answered.
+/// Sentences that name a file which waits to be healed from this brick alone, or say that there may be one. `status`: `None` if the bricks have not answered.
 async fn find_only_copy(
     cx: &PlanContext<'_>,
     volume: &Volume,
     status: Option<&PoolStatus>,
     at: usize,
 ) -> Option<String> {
-    let gfid = match volume.layout.kind {
-        Kind::Disperse => {
-            within_bound(find_needed_fragment(cx, volume, status?, at)).await??.to_string()
+    let (name, brick) = (&volume.name, &volume.bricks[at]);
+    let look = async {
+        match volume.layout.kind {
+            Kind::Disperse => needed_fragment(cx, volume, status, at).await,
+            _ => unhealed_file(cx, volume, status, at).await.map_err(|it| it.text().to_owned()),
         }
-        _ => unhealed_file(cx, volume, status, at).await?,
     };
-    let (name, brick) = (&volume.name, volume.bricks[at].spec());
+    let found = tokio::time::timeout(INDEX_BOUND, look).await;
+    let harm = match found.unwrap_or_else(|_| Err(TOO_SLOW.to_owned())) {
+        Ok(gfid) => format!("has files that no other brick serves in full, as <gfid:{}>", gfid?),
+        Err(why) if has_failed_disk(cx, volume, status, brick, &why).await => {
+            tracing::warn!(brick = %brick.spec(), why, "it is not known whether other bricks have this one's files");
+            return None;
+        }
+        Err(why) => format!("may have files that no other brick serves in full ({why})"),
+    };
+    let brick = brick.spec();
     Some(format!(
-        "Brick {brick} has files that no other brick serves in full, as <gfid:{gfid}>: they fail while it is stopped, and are lost if it is emptied. Start all bricks, and wait until \
+        "Brick {brick} {harm}: they fail while it is stopped, and are lost if it is emptied. Start all bricks, and wait until \
          'gluster volume heal {name} info' lists nothing"
     ))
+}
+
+/// After a look at the brick has failed with `why`. A brick ends itself at an error of its disk, and runs on if that hangs.
+async fn has_failed_disk(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    status: Option<&PoolStatus>,
+    brick: &Brick,
+    why: &str,
+) -> bool {
+    let is_down = status.is_some_and(|it| it.is_online(brick) == Some(false));
+    let may_be_backlog = why == TOO_SLOW || why.contains(TOO_MANY_UNHEALED);
+    let root =
+        cx.ask(brick.node, GetBrickRoot { path: brick.path.clone(), volume_id: volume.id.0 });
+    is_down && !may_be_backlog || within_bound(root).await.is_none()
+}
+
+/// The gfid of a file that cannot be read without the brick. Bricks that were slow to answer are asked again.
+async fn needed_fragment(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    status: Option<&PoolStatus>,
+    at: usize,
+) -> Result<Option<String>, String> {
+    let status = match status {
+        Some(status) => status,
+        None => &status_of_sets(cx, volume, &[at]).await.map_err(|_| "its node does not answer")?,
+    };
+    let found = find_needed_fragment(cx, volume, status, at).await;
+    Ok(found.map_err(|error| error.text().to_owned())?.map(|gfid| gfid.to_string()))
 }
 
 /// The gfid of a file that all other copies with data lack, or have in an earlier state.
@@ -91,7 +135,7 @@ async fn unhealed_file(
     volume: &Volume,
     status: Option<&PoolStatus>,
     at: usize,
-) -> Option<String> {
+) -> Result<Option<String>, NodeError> {
     let brick = &volume.bricks[at];
     // The brick is looked at also if the others do not answer.
     let empty = match status {
@@ -105,7 +149,7 @@ async fn unhealed_file(
     };
     let others = Vec::from_iter(set_of(volume, at).filter(counts).map(|(_, it)| it.id.as_str()));
     let ids = copies_that_count(&empty.unwrap_or_default(), &brick.id, &others);
-    within_bound(cx.ask(brick.node, FindUnhealed { path: brick.path.clone(), ids })).await?
+    cx.ask(brick.node, FindUnhealed { path: brick.path.clone(), ids }).await
 }
 
 async fn within_bound<T, E>(look: impl Future<Output = Result<T, E>>) -> Option<T> {

@@ -24,6 +24,9 @@ const BLAME_EXAMINED_MAX: usize = 10_000;
 /// Ids of copies that an answer has room for.
 const BLAMED_MAX: usize = 16;
 
+/// Ends the error of a look that has met more files than it examines. Other nodes tell by it that the disk can be read.
+pub const TOO_MANY_UNHEALED: &str = "files wait to be healed";
+
 /// By gfid. Fragments of a file can be put together only if their versions are the same.
 pub type FragmentVersions = BTreeMap<Uuid, String>;
 
@@ -58,7 +61,7 @@ pub(super) fn unhealed_file(brick: &str, ids: &[String]) -> io::Result<Option<Uu
     let mut files: BTreeMap<Vec<bool>, Uuid> = BTreeMap::new();
     for (examined, gfid) in indexed(brick)?.enumerate() {
         if examined == EXAMINED_MAX {
-            let why = format!("more than {EXAMINED_MAX} files wait to be healed");
+            let why = format!("more than {EXAMINED_MAX} {TOO_MANY_UNHEALED}");
             return Err(io::Error::other(why));
         }
         let gfid = gfid?;

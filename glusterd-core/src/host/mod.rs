@@ -66,7 +66,7 @@ pub use former_files::{
 };
 pub use fs::BrickFs;
 pub use fs_detail::FsDetail;
-pub use heal_index::FragmentVersions;
+pub use heal_index::{FragmentVersions, TOO_MANY_UNHEALED};
 pub use hooks::{
     EVENTS as HOOK_EVENTS, GSYNC_CREATE, HookQueue, HookRun, NODE_ARGUMENT, Phase,
     WORKDIR_ARGUMENT, has_scripts,

@@ -223,6 +223,10 @@ fn no_file_moves_to_a_brick_that_a_mount_has_not_heard_of() {
     let as_user = fetch.replace("node1", "127.0.0.1");
     hold(field.node(1), &format!("os.seteuid(65534)\n{as_user}\nos.seteuid(0)"));
     is_refused("volume add-brick v node2:/srv/b/v force", "Its machine is up");
+    // Beside root's mount on that node, the node counts once.
+    assert_eq!(field.node(1).sh("mount -t glusterfs localhost:/v /mnt/m").exit, 0);
+    is_refused("volume add-brick v node2:/srv/b/v force", "Its machine is up");
+    assert_eq!(field.node(1).sh("umount /mnt/m").exit, 0);
     field.must(1, "volume reset v auth.allow");
     for node in [1, 2] {
         field.node(node).sh("kill $(cat /run/holds)");
@@ -269,7 +273,15 @@ fn no_removal_is_committed_while_a_mount_reaches_only_the_leaving_brick() {
     field.until("the files have moved", SETTLE, |field| {
         field.gluster(1, &remove("status")).out.contains("completed")
     });
-    let refused = field.gluster(1, &remove("commit"));
+    let refused = std::thread::scope(|scope| {
+        // A brick that is silent for a while has not got the mount meanwhile.
+        scope.spawn(|| {
+            field
+                .node(2)
+                .sh("sleep 6; pkill -STOP -x glusterfsd; sleep 4; pkill -CONT -x glusterfsd")
+        });
+        field.gluster(1, &remove("commit"))
+    });
     let is_named = refused.err.contains("no connection to the brick node2:/srv/b/v");
     assert!(refused.exit != 0 && is_named, "{refused:?}");
     field.heal();
