@@ -2,7 +2,7 @@
 
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::must;
-use super::writer::Writer;
+use super::writer::{FOR_GRAPH_CHANGES, Writer};
 use std::collections::BTreeMap;
 
 /// Writes every packet with data that the router forwards to or from port 24007, or 24009 of former builds, into
@@ -277,6 +277,7 @@ fn silent_connections_keep_no_member_out() {
 fn the_mounts_of_a_detached_node_go_on_to_another_one() {
     let field = Field::pool(Plan::of(Backend::Local, 4), 4);
     field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, &format!("volume set v {FOR_GRAPH_CHANGES}"));
     field.must(1, "volume start v");
     must(&field.client, "mount -t glusterfs -o backup-volfile-servers=node2 node4:/v /mnt/m");
     let writer = Writer::begin(&field.client);

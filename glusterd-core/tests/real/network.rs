@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::field::{Backend, CLIENT, Field, Plan, SETTLE, address};
 use super::sandbox::{Done, Sandbox, assert_within};
-use super::writer::Writer;
+use super::writer::{FOR_GRAPH_CHANGES, Writer};
 
 /// Calls by hand: in Python, which stock's packages need anyway.
 const CALLER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/real/caller.py");
@@ -288,6 +288,7 @@ pub fn with_network_for_storage() -> Field {
 #[test]
 fn a_mount_that_reaches_the_network_for_storage_alone_goes_on_to_another_daemon() {
     let field = with_network_for_storage();
+    field.must(1, &format!("volume set v {FOR_GRAPH_CHANGES}"));
     field.must(1, "volume start v");
     let client = &field.client;
     let mount = "for n in 1 2 3; do ip route add unreachable 10.9.$n.2; done; mount -t glusterfs 10.9.1.9:/v /mnt/m";
@@ -355,6 +356,7 @@ fn bricks_are_added_beside_a_proxy_on_a_node_with_a_mount() {
 fn a_mount_of_a_node_keeps_its_login_with_a_network_for_storage() {
     let field = with_network_for_storage();
     field.must(1, &format!("volume set v auth.allow {}", [1, 2, 3].map(address).join(",")));
+    field.must(1, &format!("volume set v {FOR_GRAPH_CHANGES}"));
     field.must(1, "volume start v");
     let node = field.node(3);
     assert_eq!(

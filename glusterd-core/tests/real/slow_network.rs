@@ -67,7 +67,8 @@ fn await_caught_up(field: &Field, node: usize) {
 /// The records and their history take longer than other reads may.
 fn check_all_is_read(field: &Field, node: usize) {
     must(field.node(node), &format!("glusterd coordinator dump {} /run/dump", named(field)));
-    assert!(field.node(node).sh("glusterd history last").out.contains("user.mark"));
+    let history = field.node(node).sh("glusterd history last");
+    assert!(history.out.contains("user.mark"), "{history:?}\n{}", field.logs());
 }
 
 /// The last node's daemon comes back, while a mount writes to its brick over the same link.

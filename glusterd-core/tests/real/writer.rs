@@ -1,6 +1,4 @@
 //! A client that writes and reads all the time, and remembers every error and the longest wait.
-//!
-//! Do not switch `performance.write-behind` beside it: GlusterFS's client can then read a file as empty that it has just written.
 
 use std::time::Duration;
 
@@ -41,6 +39,10 @@ while not os.path.exists('/run/io.stop'):
     time.sleep(int(sys.argv[1]) / 1000)
 open('/run/io.ended', 'w').close()
 "#;
+
+/// To be set before the mount if its translators change beside the writer. Otherwise GlusterFS's client can read a file as empty that it
+/// has just written (docs/review.md).
+pub const FOR_GRAPH_CHANGES: &str = "performance.flush-behind off";
 
 pub struct Writer(());
 
