@@ -57,7 +57,15 @@ impl HostTable {
         self.met.extend(found.into_iter().flatten());
     }
 
-    async fn add(&mut self, cx: &PlanContext<'_>, mut hosts: Vec<String>) -> Result<(), Refusal> {
+    /// Looks up those of the names that the table lacks.
+    ///
+    /// # Errors
+    /// This node does not answer.
+    pub async fn add(
+        &mut self,
+        cx: &PlanContext<'_>,
+        mut hosts: Vec<String>,
+    ) -> Result<(), Refusal> {
         hosts.retain(|name| !self.facts.contains_key(name));
         hosts.sort_unstable();
         hosts.dedup();

@@ -6,14 +6,12 @@
 
 use super::absent_daemons::{first_without_daemon, names_of_away, refuse_unseen_mounts};
 use super::brick_mounts::{BrickMounts, CONNECT_TIME, NAMED_MAX, NEW_BRICK_TIME, PAUSE};
+use super::hosts::HostTable;
 use super::relayed_mounts::RelayedMounts;
 use super::restarted::await_returning_mounts;
 use crate::health::MountsByBrick;
 use crate::model::{Brick, NodeId, Refusal, Volume};
-use crate::ops::{
-    ContactHost, FindServed, FindStranded, HostFacts, LocateHosts, NodeError, OTHER_NETWORK,
-    PlanContext,
-};
+use crate::ops::{ContactHost, FindServed, FindStranded, NodeError, OTHER_NETWORK, PlanContext};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -221,7 +219,7 @@ async fn lasting(
 ) -> Option<String> {
     await_returning_mounts(cx, volume).await;
     let (mut at_bricks, begun) = (BrickMounts::of_volume(cx, volume), Instant::now());
-    let (mut relayed, mut located) = (RelayedMounts::default(), Vec::new());
+    let (mut relayed, mut located) = (RelayedMounts::default(), HostTable::default());
     loop {
         at_bricks.look(cx, volume).await;
         at_bricks.forget_silent_nodes();
@@ -267,7 +265,7 @@ async fn count_members_once(
     cx: &PlanContext<'_>,
     volume: &Volume,
     served: &mut BTreeSet<String>,
-    located: &mut Vec<HostFacts>,
+    located: &mut HostTable,
 ) {
     let members = Vec::from_iter(served.iter().filter_map(|it| NodeId::parse(it)));
     if members.is_empty() || members.len() == served.len() {
@@ -277,14 +275,11 @@ async fn count_members_once(
         let of_peer = cx.view.peers.get(&node).into_iter().flat_map(|it| &it.hostnames);
         of_peer.chain(volume.local_bricks(node).map(|(_, brick)| &brick.host))
     };
-    let mut hosts = BTreeSet::from_iter(members.iter().flat_map(|it| names(*it)).cloned());
-    hosts.retain(|name| located.iter().all(|it| it.name != *name));
-    if !hosts.is_empty() {
-        let found = cx.ask_here(LocateHosts { hosts: Vec::from_iter(hosts) }).await;
-        located.extend(found.unwrap_or_default());
-    }
+    let hosts = members.iter().flat_map(|it| names(*it)).cloned().collect();
+    // A node whose names are not resolved counts as often as it is served.
+    let _may_fail = located.add(cx, hosts).await;
     for node in members {
-        let own = located.iter().filter(|host| names(node).any(|it| *it == host.name));
+        let own = names(node).filter_map(|name| located.host(name));
         if own.flat_map(|host| &host.addresses).any(|it| served.contains(it)) {
             served.remove(&node.to_string());
         }
