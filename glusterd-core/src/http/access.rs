@@ -3,6 +3,7 @@
 //! A token that may change things is root's: while other users can read or change the file that it stands in, it counts
 //! for nothing.
 
+use super::places::RequestPlace;
 use super::problem::Problem;
 use super::tokens::{Right, Token, find, parse};
 use crate::host::Host;
@@ -108,6 +109,11 @@ pub async fn check(
     };
     match judge(access.is_local, &known, secret(request.headers()), needed) {
         Ok(mut caller) => {
+            let place = request.extensions().get::<RequestPlace>();
+            if needed == Right::Change && place.is_some_and(|place| !place.keep()) {
+                let text = "the connection has ended, and nothing was changed";
+                return Problem::new(StatusCode::SERVICE_UNAVAILABLE, text).into_response();
+            }
             if caller.name.is_none() {
                 caller.user = request.extensions().get::<LocalUser>().and_then(|user| user.0);
             }

@@ -3,7 +3,7 @@
 //! An address that cannot be had is no reason to end anything: it is tried again.
 
 use super::access::LocalUser;
-use super::places::{ConnectionPlace, ConnectionPlaces};
+use super::places::{ConnectionPlace, ConnectionPlaces, RequestPlace};
 use crate::host::listen_tcp;
 use crate::serve::ConnectionPeer;
 use crate::serve::admission::CallerGroup;
@@ -11,7 +11,6 @@ use crate::serve::origin::by_loopback;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::ConnectInfo;
-use axum::http::Method;
 use gluster_tls::WebTls;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -20,6 +19,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -98,7 +98,7 @@ async fn accept_all(
         let Ok(here) = stream.local_addr() else { continue };
         let other_end = by_loopback(peer, here);
         let source = CallerGroup::of(&ConnectionPeer::Tcp(peer), other_end);
-        let place = places.take(source.site()).await;
+        let place = Arc::new(places.take(source.site()).await);
         let ends = (peer, LocalUser(other_end.user));
         let (router, stop) = (router.clone(), stop.clone());
         tokio::spawn(async move {
@@ -160,7 +160,7 @@ async fn secured(
     ends: (SocketAddr, LocalUser),
     tls: Option<WebTls>,
     router: Router,
-    place: &ConnectionPlace,
+    place: &Arc<ConnectionPlace>,
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
     stream.set_nodelay(true)?;
@@ -177,16 +177,14 @@ async fn answer(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     (peer, user): (SocketAddr, LocalUser),
     router: Router,
-    place: &ConnectionPlace,
+    place: &Arc<ConnectionPlace>,
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {
         request.extensions_mut().insert(ConnectInfo(peer));
         request.extensions_mut().insert(user);
-        match *request.method() {
-            Method::GET | Method::HEAD => place.may_end(),
-            _ => place.may_not_end(),
-        }
+        request.extensions_mut().insert(RequestPlace(Arc::downgrade(place)));
+        place.may_end();
         let answer = router.clone().oneshot(request.map(Body::new));
         async move {
             let answer = answer.await;
@@ -210,26 +208,42 @@ async fn answer(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use axum::routing::get;
+    use axum::routing::{any, get};
     use std::io::{Read, Write};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     const ASKED: &[u8] = b"GET /now HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n";
     const ASKED_LONG: &[u8] = b"GET /long HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n";
 
-    /// Connects as somebody who is not root, until all connections are accepted.
-    fn flood(address: SocketAddr) -> Vec<std::net::TcpStream> {
+    /// Connects as somebody who is not root and sends `request` each time, until all connections are accepted.
+    fn flood(address: SocketAddr, request: &[u8]) -> Vec<std::net::TcpStream> {
         nix::unistd::setfsuid(nix::unistd::Uid::from_raw(1000));
-        let come = (0..2 * CONNECTIONS_MAX).map(|_| std::net::TcpStream::connect(address).unwrap());
-        let mut held: Vec<_> = come.collect();
-        let last = held.last_mut().unwrap();
-        last.write_all(ASKED).unwrap();
+        let come = |request: &[u8]| {
+            let mut stream = std::net::TcpStream::connect(address).unwrap();
+            stream.write_all(request).unwrap();
+            stream
+        };
+        let mut held = Vec::from_iter((0..CONNECTIONS_MAX).map(|_| come(request)));
+        // The requests are read meanwhile.
+        std::thread::sleep(Duration::from_millis(200));
+        held.extend((0..CONNECTIONS_MAX).map(|_| come(request)));
+        let mut last = come(ASKED);
+        last.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
         assert!(last.read(&mut [0; 1]).unwrap() == 1);
         held
     }
 
     #[tokio::test]
     async fn a_flood_of_connections_ends_nobody_elses_request() {
+        check_flood(b"").await;
+    }
+
+    #[tokio::test]
+    async fn changes_without_a_token_keep_nobody_out() {
+        check_flood(b"POST /long HTTP/1.1\r\nhost: h\r\n\r\n").await;
+    }
+
+    async fn check_flood(request: &'static [u8]) {
         // A socket that is only bound keeps the port for the server, and is in nobody's way.
         let kept = tokio::net::TcpSocket::new_v4().unwrap();
         kept.set_reuseaddr(true).unwrap();
@@ -241,11 +255,11 @@ mod tests {
             flooded.cancelled().await;
             "done"
         };
-        let router = Router::new().route("/now", get(async || "now")).route("/long", get(long));
+        let router = Router::new().route("/now", get(async || "now")).route("/long", any(long));
         serve(HttpEndpoint { address, tls: None }, router, stop.clone()).await;
         let mut asking = TcpStream::connect(address).await.unwrap();
         asking.write_all(ASKED_LONG).await.unwrap();
-        let held = tokio::task::spawn_blocking(move || flood(address)).await.unwrap();
+        let held = tokio::task::spawn_blocking(move || flood(address, request)).await.unwrap();
         is_flooded.cancel();
         let mut answer = String::new();
         asking.read_to_string(&mut answer).await.unwrap();

@@ -44,6 +44,14 @@ impl Problem {
         Problem::new(StatusCode::UNAUTHORIZED, "a token is needed: 'Authorization: Bearer SECRET'")
     }
 
+    /// The task of the request has panicked.
+    pub fn daemon_failed() -> Problem {
+        Problem::new(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            "the daemon has failed here; its log says why",
+        )
+    }
+
     pub fn no_volume(name: &str) -> Problem {
         Problem::new(StatusCode::NOT_FOUND, format!("Volume {name} does not exist"))
     }

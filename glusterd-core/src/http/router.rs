@@ -46,16 +46,13 @@ async fn bounded(request: Request, next: Next) -> Response {
         match changes {
             // In a task of its own: a change that was begun is finished, whether or not somebody waits for the answer.
             true => tokio::spawn(answer).await,
-            // A look ends with its caller: whoever asks and goes could pile up any number of them.
+            // A look that waits for its turn ends with its caller: whoever asks and goes could pile up any number of them.
             false => Ok(answer.await),
         }
     };
     match timeout(ANSWER_TIMEOUT, answer).await {
         Ok(Ok(answer)) => answer,
-        Ok(Err(_)) => {
-            let text = "the daemon has failed here; its log says why";
-            Problem::new(StatusCode::INTERNAL_SERVER_ERROR, text).into_response()
-        }
+        Ok(Err(_)) => Problem::daemon_failed().into_response(),
         Err(_) => {
             let text = "no answer in time; a change that has begun goes on";
             Problem::new(StatusCode::GATEWAY_TIMEOUT, text).into_response()

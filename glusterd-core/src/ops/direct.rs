@@ -38,7 +38,16 @@ impl NodeRequest {
             | NodeRequest::GetMachine
             | NodeRequest::FindMounts(_)
             | NodeRequest::NewerVolumes(_)
+            | NodeRequest::SnapshotSpace(_)
+            | NodeRequest::Trend(_)
+            | NodeRequest::Workers(_)
             | NodeRequest::Rebalance(AskRebalance { stop: false, .. }) => true,
+            // Other questions name paths, which the answer would tell of.
+            NodeRequest::OptionFacts(asked) => {
+                asked.volume.is_none()
+                    && asked.directories.is_empty()
+                    && asked.translators.is_empty()
+            }
             NodeRequest::BrickOp(call) => is_look(BRICK_LOOKS, call.procedure, &call.input),
             NodeRequest::ServiceOp(call) => is_look(SERVICE_LOOKS, call.procedure, &call.input),
             _ => false,
@@ -80,7 +89,7 @@ impl LocalNode {
         match self.member_client.ask(&view, peer, text, patience).await {
             Ok(text) => read_response(&text).unwrap_or_else(failed),
             Err(Unanswered::Away) => silent(node, GONE),
-            Err(Unanswered::Failed(why)) => failed(&why),
+            Err(Unanswered::Failed(why) | Unanswered::Untrusted(why)) => failed(&why),
         }
     }
 }
@@ -139,7 +148,9 @@ impl PoolNodes {
 
 #[cfg(test)]
 mod tests {
-    use super::super::request::{CallBrick, CallService, ChangeIdentity, GetStatus};
+    use super::super::request::{
+        CallBrick, CallService, ChangeIdentity, GetOptionFacts, GetStatus, GetTrend,
+    };
     use super::*;
     use uuid::Uuid;
 
@@ -184,6 +195,17 @@ mod tests {
         check(service(BrickProc::STATUS).into(), false);
         check(service(BrickProc::XLATOR_OP).into(), true);
         check(service(BrickProc::SVC_DETACH).into(), false);
+        check(GetTrend { volume: "v".into() }.into(), true);
+        let facts = |directories: &[&str]| GetOptionFacts {
+            volume: None,
+            directories: directories.iter().map(ToString::to_string).collect(),
+            trash_dir: None,
+            client_op_version: None,
+            translators: vec![],
+            mounts: false,
+        };
+        check(facts(&[]).into(), true);
+        check(facts(&["/root/x"]).into(), false);
         check(ChangeIdentity { node: Uuid::nil() }.into(), false);
     }
 }

@@ -50,7 +50,7 @@ impl CommandDone {
 }
 
 /// A command that somebody else than the `gluster` program gives, in its words and with its request.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct GivenCommand {
     /// What follows `gluster`, for logs and the history.
     pub words: String,
@@ -255,9 +255,9 @@ impl Commands {
     ///
     /// # Errors
     /// The text for the user.
-    pub async fn look(&self, given: &GivenCommand) -> Result<Dict, Refusal> {
-        let (author, mut reply) = (ChangeAuthor::default(), given.request.clone());
-        let result = self.run(&author, given.row, &given.request, &mut reply).await;
+    pub async fn look(&self, author: &ChangeAuthor, given: &GivenCommand) -> Result<Dict, Refusal> {
+        let mut reply = given.request.clone();
+        let result = self.run(author, given.row, &given.request, &mut reply).await;
         result.map(|_| reply)
     }
 

@@ -5,7 +5,7 @@
 //! runs as a user of its own has to find its disk. The same goes for other members that have the volume mounted: their mounts come here when their
 //! own daemon restarts, and without the login they would unmount themselves at the next change.
 //!
-//! `auth.reject` counts for nothing here: bricks turn such a client away with the login too (xlators/protocol/server/src/authenticate.c:189, v10.3).
+//! `auth.reject` counts only for the clients of a proxy: bricks turn a client away with the login too (xlators/protocol/server/src/authenticate.c:189, v10.3).
 
 use super::registry::Connection;
 use super::specs::MirrorSpecs;
@@ -108,6 +108,27 @@ impl MirrorSpecs {
     /// Whether all bricks let clients of this machine in without the volume's login. Bricks whose address is not known count for
     /// nothing, or a user would only have to wait for a lookup to fail. Without any, one address of this machine has to be let in.
     async fn is_admitted(&self, volume: &Volume) -> bool {
+        let (sources, is_unknown) = self.sources(volume).await;
+        let admitted = join_all(sources.into_iter().map(|own| self.lets_in(volume, own))).await;
+        if is_unknown { admitted.contains(&true) } else { !admitted.contains(&false) }
+    }
+
+    /// Whether `auth.reject` may turn clients of this machine away. A proxy would let them in with the login in its clients' volfile.
+    pub(super) async fn is_rejected(&self, volume: &Volume) -> bool {
+        let Some(reject) = volume.options.client_list("auth.reject") else { return false };
+        let names = Vec::from_iter(host_names(reject));
+        let lookups = Vec::from_iter(names.iter().map(|name| self.last_addresses(name)));
+        let (found, (sources, _)) = tokio::join!(join_all(lookups), self.sources(volume));
+        let is_left = |own: &IpAddr| {
+            let own = own.to_canonical();
+            let leads = found.iter().map(|addresses| addresses.contains(&own));
+            admits(None, Some(reject), own, &names.iter().copied().zip(leads).collect())
+        };
+        sources.is_empty() || !sources.iter().all(is_left)
+    }
+
+    /// The addresses from which this machine reaches the bricks, and `false`; or all of its addresses and `true`, if no such way is known.
+    async fn sources(&self, volume: &Volume) -> (BTreeSet<IpAddr>, bool) {
         let hosts: BTreeSet<&str> = volume.bricks.iter().map(|brick| &*brick.host).collect();
         let found = join_all(hosts.into_iter().map(|host| self.last_addresses(host))).await;
         let mut sources = BTreeSet::new();
@@ -120,8 +141,7 @@ impl MirrorSpecs {
             sources.extend(self.host.own_addresses().unwrap_or_default());
             sources.retain(|it| !it.is_loopback());
         }
-        let admitted = join_all(sources.into_iter().map(|own| self.lets_in(volume, own))).await;
-        if is_unknown { admitted.contains(&true) } else { !admitted.contains(&false) }
+        (sources, is_unknown)
     }
 
     /// While the name is not resolved, the remembered address at which its daemon answers.

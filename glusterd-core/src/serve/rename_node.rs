@@ -40,7 +40,7 @@ impl Commands {
         let given = GivenCommand::renaming(old, new, yes);
         let reply = match yes {
             true => self.give(author, &given).await?,
-            false => self.look(&given).await?,
+            false => self.look(&ChangeAuthor::default(), &given).await?,
         };
         let volumes = reply.str("volumes").unwrap_or_default().split_whitespace();
         Ok(NodeRenaming {

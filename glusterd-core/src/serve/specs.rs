@@ -177,6 +177,11 @@ impl MirrorSpecs {
             return None;
         }
         let VolfileTarget::Volume { volume, spec, .. } = &target else { return Some(target) };
+        let is_of_proxy = matches!(spec, volgen::Spec::GfproxyClient);
+        if reader == VolfileReader::User && is_of_proxy && self.is_rejected(volume).await {
+            info!(id, "auth.reject has this machine: its users get no volfile of the proxy");
+            return None;
+        }
         let needs_login = match reader {
             VolfileReader::Root => false,
             VolfileReader::User => self.user_needs_login(volume, from).await,
@@ -601,6 +606,12 @@ mod tests {
         check("10.0.0.8", "10.0.0.9", false).await;
         // A member.
         check("10.0.0.8", "10.0.0.2", false).await;
+        for (reject, want) in [("10.0.9.*,far", Some(file)), ("10.0.0.*", None)] {
+            let mut volume = volume();
+            volume.options.set("config.gfproxyd", "on");
+            volume.options.set("auth.reject", reject);
+            check_of(volume, &[file], "gfproxy-client/v1", user("10.0.0.1"), want).await;
+        }
     }
 
     /// This machine speaks to bricks from 10.0.0.1.

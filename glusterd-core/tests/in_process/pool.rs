@@ -44,7 +44,7 @@ pub struct Node {
     pub machine: Arc<FakeHost>,
     /// Of this node and its copies.
     pub service_faults: Arc<ServiceFaults>,
-    client: usize,
+    pub client: usize,
     work: TempDir,
     life: Option<Life>,
 }

@@ -5,6 +5,7 @@ use crate::pool::Pool;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, StatusCode};
+use coord_api::CoordinatorExt;
 use futures_util::StreamExt;
 use glusterd_core::host::{Dirs, Host, RealHost};
 use glusterd_core::http::{AccessRules, HttpContext, LookGate, router};
@@ -188,6 +189,29 @@ fn a_look_ends_with_its_caller() {
         }
     });
     assert_eq!(Arc::strong_count(&looks), before);
+}
+
+/// The other node would work on all of them at once.
+#[test]
+fn who_hangs_up_gets_no_turn_before_other_nodes_have_answered() {
+    let pool = formed(3, 169);
+    with_tokens(&pool, 0);
+    done(create(&pool, 0, "v"));
+    done(simple(&pool, 0, START, "v"));
+    pool.settle();
+    let router = served(&pool, 0);
+    let revision = || pool.wait(pool.parts(0).store.coordinator().barrier(None)).unwrap().0;
+    pool.mem.delay(pool.nodes[1].client, Duration::from_secs(3));
+    let before = revision();
+    pool.wait(async {
+        for _ in 0..40 {
+            let request = Request::get("/api/v1/volumes/v/status").body(Body::empty()).unwrap();
+            let asked = router.clone().oneshot(request);
+            assert!(tokio::time::timeout(Duration::from_millis(20), asked).await.is_err());
+        }
+    });
+    let written = revision() - before;
+    assert!(written < 10, "{written}");
 }
 
 /// Everybody on the machine may look, and nobody may keep an operator from it.

@@ -179,10 +179,24 @@ impl FromRequestParts<HttpContext> for PoolToRead {
 }
 
 impl PoolToRead {
-    /// Runs a command that changes nothing, when it is the caller's turn; returns its reply.
+    /// Runs a command that changes nothing, when it is the caller's turn; returns its reply. It goes on, and keeps the turn, if the caller
+    /// hangs up: other nodes go on with its questions too.
     pub async fn look(&self, given: &GivenCommand) -> Result<Dict, Problem> {
+        let turn = self.context.looks.turn(&self.caller).await;
+        let (commands, given) = (self.context.commands.clone(), given.clone());
+        let look = tokio::spawn(async move {
+            let author = ChangeAuthor { is_anybody: turn.is_direct, ..ChangeAuthor::default() };
+            let reply = commands.look(&author, &given).await;
+            drop(turn);
+            reply
+        });
+        Ok(look.await.map_err(|_| Problem::daemon_failed())??)
+    }
+
+    /// The same for a command that asks no other node. It ends with its caller.
+    pub async fn look_here(&self, given: &GivenCommand) -> Result<Dict, Problem> {
         let _turn = self.context.looks.turn(&self.caller).await;
-        Ok(self.context.commands.look(given).await?)
+        Ok(self.context.commands.look(&ChangeAuthor::default(), given).await?)
     }
 }
 
@@ -211,8 +225,13 @@ impl VolumeToRead {
         key: &str,
     ) -> JsonResult<T> {
         let given = GivenCommand::own(row, words, &[("volname", self.volume.name.as_str())]);
-        let read = serde_json::from_str(self.pool.look(&given).await?.str(key).unwrap_or_default());
-        read.map(Json)
-            .map_err(|error| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
+        json_in(&self.pool.look(&given).await?, key)
     }
+}
+
+/// What a reply has under `key` as JSON.
+pub fn json_in<T: DeserializeOwned>(reply: &Dict, key: &str) -> JsonResult<T> {
+    let read = serde_json::from_str(reply.str(key).unwrap_or_default());
+    read.map(Json)
+        .map_err(|error| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
 }

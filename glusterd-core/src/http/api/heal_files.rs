@@ -53,7 +53,7 @@ pub async fn list(
         true => given(&read.volume.name, "info split-brain", &["split-brain-info"]),
         false => given(&read.volume.name, "info", &[]),
     };
-    Ok(Json(parse(read.pool.look(&command).await?.str(OUTPUT).unwrap_or_default())))
+    Ok(Json(parse(read.pool.look_here(&command).await?.str(OUTPUT).unwrap_or_default())))
 }
 
 fn parse(text: &str) -> Vec<FilesToHeal> {

@@ -1,6 +1,6 @@
 //! Quota: limits of directories, and how much of them is used. Its time-outs are options of the volume.
 
-use super::answers::{VolumeAnswer, VolumeResult, VolumeToChange, VolumeToRead};
+use super::answers::{VolumeAnswer, VolumeResult, VolumeToChange, VolumeToRead, json_in};
 use super::input::{Body, Bounded, FilePath, IfMatch, WithToken};
 use crate::cli::{OUTPUT, QUOTA_USAGE, quota_form as form};
 use crate::http::problem::{JsonResult, Problems};
@@ -48,7 +48,10 @@ pub async fn switch(
     params(("name" = String, Path)), security(("token" = [])),
     responses((status = 200, body = Vec<QuotaUsage>), Problems))]
 pub async fn list(_: WithToken, read: VolumeToRead) -> JsonResult<Vec<QuotaUsage>> {
-    read.look_json(&QUOTA_USAGE, format!("volume quota {} list", read.volume.name), OUTPUT).await
+    let name = read.volume.name.as_str();
+    let given =
+        GivenCommand::own(&QUOTA_USAGE, format!("volume quota {name} list"), &[("volname", name)]);
+    json_in(&read.pool.look_here(&given).await?, OUTPUT)
 }
 
 #[derive(Debug, Deserialize, ToSchema)]

@@ -1,6 +1,8 @@
 //! Row 21: who is no member changes nothing.
 
-use super::super::field::{Backend, Field, Plan};
+use super::super::field::{Backend, Field, Plan, SETTLE};
+use glusterd_core::http::LookGate;
+use std::time::Instant;
 
 /// The stock CLI from a machine that is none of the pool, and from a daemon that is none of it.
 #[test]
@@ -82,4 +84,19 @@ fn pain_21_a_strangers_questions_write_nothing_into_the_coordination_service() {
     }
     // The nodes write a little by themselves.
     assert!(revision() - before < forms.len());
+
+    // Users of a node may ask over HTTP, and only their first questions go by the service.
+    let has_both_bricks = |times: u32, path: &str, word: &str| {
+        let script = format!(
+            "/usr/bin/python3 -c 'from urllib.request import urlopen\n\
+             for _ in range({times}): assert urlopen(\"http://localhost:24010/api/v1/volumes/v/{path}\").read().count(b\"{word}\") == 2'"
+        );
+        field.node(1).sh(&script).exit == 0
+    };
+    field.until("the bricks are sampled", SETTLE, |_| has_both_bricks(1, "trend", "/srv"));
+    assert!(has_both_bricks(LookGate::BY_SERVICE_MAX + 20, "status", ":true"));
+    let (before, begun) = (revision(), Instant::now());
+    assert!(has_both_bricks(30, "status", ":true") && has_both_bricks(30, "trend", "/srv"));
+    // One look in two seconds still does, with a question, an answer and their removals.
+    assert!(revision() - before < 30 + 3 * begun.elapsed().as_secs() as usize);
 }
