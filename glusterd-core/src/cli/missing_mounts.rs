@@ -276,8 +276,9 @@ async fn count_members_once(
         of_peer.chain(volume.local_bricks(node).map(|(_, brick)| &brick.host))
     };
     let hosts = members.iter().flat_map(|it| names(*it)).cloned().collect();
-    // A node whose names are not resolved counts as often as it is served.
-    let _may_fail = located.add(cx, hosts).await;
+    if let Err(refusal) = located.add(cx, hosts).await {
+        tracing::warn!(why = %refusal.text, "names of members are not resolved: a mount that lacks its daemon may be missed");
+    }
     for node in members {
         let own = names(node).filter_map(|name| located.host(name));
         if own.flat_map(|host| &host.addresses).any(|it| served.contains(it)) {

@@ -792,3 +792,20 @@ async fn a_brick_that_cannot_be_examined_is_stopped_at_once_only_if_its_disk_has
         assert!(refusal.is_none_or(|(text, _)| text.contains(why) && text.contains("again")));
     }
 }
+
+#[tokio::test]
+async fn a_silent_node_does_not_pass_for_a_failed_disk() {
+    let nodes = ScriptedNodes::new(|node, asked| match asked {
+        NodeRequest::FindUnhealed(_) | NodeRequest::GetBrickRoot(_) | NodeRequest::Locate(_) => {
+            NodeResponse::Silent("no answer".into())
+        }
+        NodeRequest::RetireBrick(asked) => {
+            NodeResponse::Refused { text: asked.warning.clone().unwrap_or_default(), errno: 0 }
+        }
+        _ => respond(node, asked),
+    });
+    let view = pool(replicated(3), 3, |it| it.options.set("cluster.quorum-type", "none"));
+    let op = replace("GF_RESET_OP_START", "h1:/b0", "h1:/b0");
+    let (text, _) = commit_on(&nodes, &op, &view).unwrap_err();
+    assert!(text.contains("may have files that no other brick serves"), "{text}");
+}

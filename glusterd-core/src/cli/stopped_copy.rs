@@ -12,7 +12,7 @@ use super::new_copies::{copies_that_count, empty_copies};
 use super::staying_bricks::await_mounts_at_sets;
 use crate::host::TOO_MANY_UNHEALED;
 use crate::model::{Brick, Kind, Refusal, Volume};
-use crate::ops::{FindUnhealed, GetBrickRoot, NodeError, PlanContext, RetireBrick};
+use crate::ops::{FindUnhealed, GetBrickRoot, LocateHosts, NodeError, PlanContext, RetireBrick};
 use std::time::Duration;
 
 /// A disk that has failed may never answer.
@@ -111,7 +111,10 @@ async fn has_failed_disk(
     let may_be_backlog = why == TOO_SLOW || why.contains(TOO_MANY_UNHEALED);
     let root =
         cx.ask(brick.node, GetBrickRoot { path: brick.path.clone(), volume_id: volume.id.0 });
-    is_down && !may_be_backlog || within_bound(root).await.is_none()
+    // This needs no disk. A node that is only slow to answer may have a sound one.
+    let answers = within_bound(cx.ask(brick.node, LocateHosts { hosts: Vec::new() }));
+    is_down && !may_be_backlog
+        || matches!(tokio::join!(within_bound(root), answers), (None, Some(_)))
 }
 
 /// The gfid of a file that cannot be read without the brick. Bricks that were slow to answer are asked again.
