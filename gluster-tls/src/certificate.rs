@@ -105,12 +105,14 @@ impl Chain<'_> {
     }
 }
 
-/// The valid authorities of the `bundle` that lead from `own` towards its root, without that.
+/// The valid authorities of the `bundle` that lead from `own` towards its root, without that. Of several issues of one, the first that is still valid
+/// `later`, or else the first.
 pub fn issuers_below_root(
     own: &CertificateDer<'_>,
     bundle: &[CertificateDer<'static>],
     algorithms: &WebPkiSupportedAlgorithms,
     now: UnixTime,
+    later: UnixTime,
 ) -> Vec<CertificateDer<'static>> {
     let issuer = |signed: &CertificateDer<'_>| {
         let signed = read(signed).ok()?;
@@ -119,7 +121,8 @@ pub fn issuers_below_root(
                 && may_stand_between(&signer, now)
                 && has_signed(&signer, &signed, algorithms)
         };
-        bundle.iter().find(|it| read(it).is_ok_and(fits)).cloned()
+        let fitting = bundle.iter().filter(|it| read(it).is_ok_and(fits));
+        fitting.min_by_key(|it| !read(it).is_ok_and(|it| check_dates(&it, later).is_ok())).cloned()
     };
     std::iter::successors(issuer(own), |last| issuer(last)).take(BETWEEN_MAX).collect()
 }

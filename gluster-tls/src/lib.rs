@@ -23,13 +23,14 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 use trust::Trust;
 
 pub use revoked::{ListPeriod, list_periods};
 pub use verifier::{PROVIDER, PeerCheck, client_config, server_config};
-pub use web::{WebTls, valid_until};
+pub use web::{WebTls, is_key_of_another, valid_until};
 
 /// Whether management is encrypted is whether this file is there, whatever the working directory.
 pub const SWITCH: &str = "/var/lib/glusterd/secure-access";
@@ -37,6 +38,8 @@ pub const SWITCH: &str = "/var/lib/glusterd/secure-access";
 const DEPTH: usize = 1;
 /// What else OpenSSL takes for a certificate in PEM.
 const OTHER_LABELS: [&str; 2] = [" TRUSTED CERTIFICATE-----", " X509 CERTIFICATE-----"];
+/// Which authorities are shown depends on the time, so the files are read again in each such period of the clock.
+const REREAD_S: u64 = 600;
 /// Longer is none of ours.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
@@ -65,8 +68,16 @@ pub struct Tls {
     listening: Arc<CertificateFiles>,
     dialing: Arc<CertificateFiles>,
     depth: usize,
-    /// What is in use, and the files as they were last looked at: none if one could not be read.
-    current: Arc<Mutex<(TlsEnds, FileStamps)>>,
+    current: Arc<Mutex<LoadedEnds>>,
+}
+
+/// What is in use.
+struct LoadedEnds {
+    ends: TlsEnds,
+    /// The files as they were last looked at: none if one could not be read.
+    stamps: FileStamps,
+    /// When that was, in periods of [`REREAD_S`] since 1970.
+    period: u64,
 }
 
 #[derive(Clone)]
@@ -102,18 +113,19 @@ impl CertificateFiles {
         [&self.certificate, &self.key, &self.bundle].into_iter().cloned().chain(lists).collect()
     }
 
-    fn load(&self, depth: usize) -> Result<(Arc<Trust>, Arc<CertifiedKey>), TlsError> {
+    fn load(
+        &self,
+        depth: usize,
+        now: UnixTime,
+    ) -> Result<(Arc<Trust>, Arc<CertifiedKey>), TlsError> {
         let CertificateFiles { certificate, key, bundle, revoked } = self;
         let (mut chain, trusted) = (certificates(certificate)?, certificates(bundle)?);
         // OpenSSL does so too, and sites rely on it unknowingly where other machines have the root alone.
         if let [own] = &chain[..] {
             let algorithms = &PROVIDER.signature_verification_algorithms;
-            chain.extend(certificate::issuers_below_root(
-                own,
-                &trusted,
-                algorithms,
-                UnixTime::now(),
-            ));
+            // Those that end before the files are read again give way to their successors.
+            let later = UnixTime::since_unix_epoch(Duration::from_secs(now.as_secs() + REREAD_S));
+            chain.extend(certificate::issuers_below_root(own, &trusted, algorithms, now, later));
         }
         let secret = PrivateKeyDer::from_pem_slice(&read(key)?)
             .map_err(|error| unusable(key, text(&error)))?;
@@ -165,14 +177,17 @@ impl Tls {
         depth: usize,
     ) -> Result<Tls, TlsError> {
         let stamps = stamps([&listening, &dialing]);
-        let current = Arc::new(Mutex::new((TlsEnds::load(&listening, &dialing, depth)?, stamps)));
+        let now = UnixTime::now();
+        let ends = TlsEnds::load(&listening, &dialing, depth, now)?;
+        let current =
+            Arc::new(Mutex::new(LoadedEnds { ends, stamps, period: now.as_secs() / REREAD_S }));
         Ok(Tls { listening: listening.into(), dialing: dialing.into(), depth, current })
     }
 
     /// # Errors
     /// This end would refuse the certificate that the node's own bricks and mounts show; the text says why.
     pub fn check_own_certificate(&self) -> Result<(), TlsError> {
-        let (trust, _) = self.listening.load(self.depth)?;
+        let (trust, _) = self.listening.load(self.depth, UnixTime::now())?;
         let path = &self.dialing.certificate;
         let chain = certificates(path)?;
         let (own, between) = chain.split_first().expect("an empty file is an error");
@@ -180,18 +195,35 @@ impl Tls {
         checked.map_err(|error| unusable(path, error.to_string()))
     }
 
-    fn ends(&self) -> TlsEnds {
-        let (mut current, now) = (self.current.lock(), stamps([&self.listening, &self.dialing]));
-        if current.1 != now {
-            let was_unreadable = std::mem::replace(&mut current.1, now).is_empty();
-            match TlsEnds::load(&self.listening, &self.dialing, self.depth) {
+    /// Whether a handshake may have failed with this error for the dates of a certificate. An authority that has ended makes others look
+    /// like strangers, and this node too. So any refusal counts while this end would refuse its own certificate.
+    pub fn may_fail_for_dates(&self, error: &io::Error) -> bool {
+        use rustls::CertificateError::{Expired, NotValidYet};
+        use rustls::Error::{AlertReceived, InvalidCertificate};
+        match error.get_ref().and_then(|it| it.downcast_ref()) {
+            Some(InvalidCertificate(Expired | NotValidYet)) => true,
+            Some(InvalidCertificate(_) | AlertReceived(_)) => self.check_own_certificate().is_err(),
+            _ => false,
+        }
+    }
+
+    fn ends(&self, now: UnixTime) -> TlsEnds {
+        let mut current = self.current.lock();
+        let (stamps, period) = (stamps([&self.listening, &self.dialing]), now.as_secs() / REREAD_S);
+        let has_changed = current.stamps != stamps;
+        if has_changed || current.period != period {
+            current.period = period;
+            let was_unreadable = std::mem::replace(&mut current.stamps, stamps).is_empty();
+            match TlsEnds::load(&self.listening, &self.dialing, self.depth, now) {
                 Ok(ends) => {
-                    tracing::info!("certificates were read anew");
-                    current.0 = ends;
+                    if has_changed {
+                        tracing::info!("certificates were read anew");
+                    }
+                    current.ends = ends;
                 }
                 Err(error) => {
                     if error.may_pass() {
-                        current.1.clear();
+                        current.stamps.clear();
                     }
                     if !(error.may_pass() && was_unreadable) {
                         tracing::warn!(%error, "cannot be used: the former certificates stay in use")
@@ -199,7 +231,7 @@ impl Tls {
                 }
             }
         }
-        current.0.clone()
+        current.ends.clone()
     }
 
     /// The listening end.
@@ -210,7 +242,7 @@ impl Tls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        self.ends().acceptor.accept(stream).await
+        self.ends(UnixTime::now()).acceptor.accept(stream).await
     }
 
     /// The dialing end.
@@ -223,7 +255,7 @@ impl Tls {
     {
         // Names are not compared and not sent.
         let name = ServerName::try_from("glusterd").expect("a legal name");
-        self.ends().connector.connect(name, stream).await
+        self.ends(UnixTime::now()).connector.connect(name, stream).await
     }
 }
 
@@ -232,14 +264,15 @@ impl TlsEnds {
         listening: &CertificateFiles,
         dialing: &CertificateFiles,
         depth: usize,
+        now: UnixTime,
     ) -> Result<TlsEnds, TlsError> {
         let wrong = |files: &CertificateFiles, error: rustls::Error| {
             unusable(&files.certificate, error.to_string())
         };
-        let (trust, own) = listening.load(depth)?;
+        let (trust, own) = listening.load(depth, now)?;
         let server =
             server_config(DEFAULT_VERSIONS, trust, own).map_err(|error| wrong(listening, error))?;
-        let (trust, own) = dialing.load(depth)?;
+        let (trust, own) = dialing.load(depth, now)?;
         let client =
             client_config(DEFAULT_VERSIONS, trust, own).map_err(|error| wrong(dialing, error))?;
         Ok(TlsEnds { acceptor: Arc::new(server).into(), connector: Arc::new(client).into() })

@@ -91,7 +91,12 @@ impl Revoked {
             }
         }
         for der in CertificateRevocationListDer::pem_slice_iter(&read(bundle)?).flatten() {
-            lists += usize::from(revoked.add(&der).is_ok());
+            match revoked.add(&der) {
+                Ok(()) => lists += 1,
+                Err(why) => {
+                    tracing::warn!(why, bundle = %bundle.display(), "a list of revoked certificates is passed over")
+                }
+            }
         }
         match lists {
             0 => Err(unusable(

@@ -119,10 +119,17 @@ async fn renewed_files_count_once_they_fit_together() {
     let (tls, knows_new) = (node.load(), renewed.load());
     let renew =
         |name: &str| std::fs::copy(renewed.path().join(name), node.path().join(name)).unwrap();
+    let is_half_done = || {
+        let [own, key] =
+            ["glusterfs.pem", "glusterfs.key"].map(|it| read(&node.path().join(it)).unwrap());
+        is_key_of_another(&own, &key)
+    };
     renew("glusterfs.pem");
+    assert!(is_half_done());
     meet(&tls, &tls).await.unwrap();
     meet(&tls, &knows_new).await.unwrap_err();
     renew("glusterfs.key");
+    assert!(!is_half_done());
     renew("glusterfs.ca");
     meet(&tls, &knows_new).await.unwrap();
     meet(&knows_new, &tls).await.unwrap();
@@ -146,7 +153,7 @@ async fn files_that_could_not_be_opened_are_read_again() {
     meet(&tls, &former.load()).await.unwrap();
     node.trust(&[&node]);
     let all = Vec::from_iter(std::iter::from_fn(|| std::fs::File::open("/").ok()));
-    tls.ends();
+    tls.ends(UnixTime::now());
     drop(all);
     meet(&tls, &former.load()).await.unwrap_err();
 }
@@ -263,6 +270,64 @@ async fn a_chain_is_completed_from_the_bundle() {
         (node.load(), node)
     });
     meet(&a.0, &b.0).await.unwrap();
+}
+
+/// The other node has the root alone, and the bundle has two issues of the node's authority.
+#[tokio::test]
+async fn the_authority_that_is_shown_follows_the_clock() {
+    let root = Folder::alone("root", 9);
+    let authority = Folder::signed("site", &root, "basicConstraints=critical,CA:TRUE");
+    let [node, other] =
+        [&authority, &root].map(|it| Folder::signed("node", it, "basicConstraints=CA:FALSE"));
+    let ca = root.path().display();
+    authority.openssl(&format!(
+        "x509 -req -in request -CA {ca}/glusterfs.pem -CAkey {ca}/glusterfs.key -days 5 -extfile ext -out renewed"
+    ));
+    let files = [
+        root.path().join("glusterfs.pem"),
+        authority.path().join("glusterfs.pem"),
+        authority.path().join("renewed"),
+    ];
+    let bundle = files.each_ref().map(|it| read(it).unwrap()).concat();
+    std::fs::write(node.path().join("glusterfs.ca"), bundle).unwrap();
+    let first_end = valid_until(&read(&files[1]).unwrap()).unwrap().cast_unsigned();
+    for (before_s, want) in [(2 * REREAD_S, &files[1]), (REREAD_S / 2, &files[2])] {
+        let now = UnixTime::since_unix_epoch(Duration::from_secs(first_end - before_s));
+        let (_, shown) = CertificateFiles::in_folder(node.path()).load(1, now).unwrap();
+        assert_eq!(shown.cert[1..], certificates(want).unwrap());
+    }
+
+    // As at a start before the clock is set.
+    let tls = node.load();
+    let early = tls.ends(UnixTime::since_unix_epoch(Duration::ZERO));
+    let (near, far) = tokio::io::duplex(1 << 16);
+    let other_tls = other.load();
+    assert!(tokio::join!(early.acceptor.accept(near), other_tls.connect(far)).1.is_err());
+    meet(&tls, &other_tls).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_stranger_is_told_from_a_certificate_that_has_ended() {
+    let may_fail_for_dates = async |other: &Folder, own: &Folder| {
+        let ((near, far), other, own) = (tokio::io::duplex(1 << 16), other.load(), own.load());
+        let error = tokio::join!(other.accept(near), own.connect(far)).1.unwrap_err();
+        own.may_fail_for_dates(&error)
+    };
+    let authority = Folder::alone("ca", 2);
+    let [own, other] =
+        ["a", "b"].map(|it| Folder::signed(it, &authority, "basicConstraints=CA:FALSE"));
+    assert!(!may_fail_for_dates(&Folder::alone("stranger", 2), &own).await);
+    let ended = Folder::signed("c", &authority, "basicConstraints=CA:FALSE");
+    let ca = authority.path().display();
+    ended.openssl(&format!(
+        "x509 -req -in request -CA {ca}/glusterfs.pem -CAkey {ca}/glusterfs.key -days 0 -extfile ext -out glusterfs.pem"
+    ));
+    authority.openssl("x509 -in glusterfs.pem -key glusterfs.key -days 0 -out ended");
+    // Both are valid for the second in which they were made.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert!(may_fail_for_dates(&ended, &own).await);
+    std::fs::copy(authority.path().join("ended"), own.path().join("glusterfs.ca")).unwrap();
+    assert!(may_fail_for_dates(&other, &own).await);
 }
 
 #[tokio::test]

@@ -20,6 +20,16 @@ pub fn valid_until(pem: &[u8]) -> Option<i64> {
     Some(certificate.validity().not_after.timestamp())
 }
 
+/// Whether the key does not belong to the first certificate; both are files in PEM. `false` also for forms that are not known here, which
+/// other programs may know.
+pub fn is_key_of_another(certificate: &[u8], key: &[u8]) -> bool {
+    let shown = CertificateDer::from_pem_slice(certificate).ok();
+    let both = shown.zip(PrivateKeyDer::from_pem_slice(key).ok());
+    both.is_some_and(|(shown, key)| {
+        matches!(own_certificate(vec![shown], key), Err(rustls::Error::InconsistentKeys(_)))
+    })
+}
+
 /// A certificate and its key, ready for HTTP/1.1; clones share them.
 #[derive(Clone, derive_more::Debug)]
 #[debug("WebTls")]

@@ -12,7 +12,7 @@ use super::machine::installed_mirror;
 use super::security;
 use super::takeover::Takeover;
 use crate::boot::Settings;
-use crate::health::{HealthView, Sampler};
+use crate::health::{HealthView, OwnCertificate, Sampler};
 use crate::host::{HookQueue, Host};
 use crate::membership::{
     self, Announced, BootstrapState, CallingEnd, Identity, IdentityFiles, JoinResponder,
@@ -286,7 +286,7 @@ fn engine(settings: &Settings, nodes: PoolNodes, identity: &Arc<IdentityFiles>) 
     }
 }
 
-fn sampler(local: &LocalNode, certificates: Vec<String>) -> Arc<Sampler> {
+fn sampler(local: &LocalNode, certificates: Vec<OwnCertificate>) -> Arc<Sampler> {
     let (store, host) = (local.store.clone(), local.host.clone());
     let (trends, clock) = (local.trends.clone(), local.converger.mirror().write_clock.clone());
     Sampler::new(store, host, local.supervisor.clone(), certificates, trends, clock)

@@ -6,6 +6,7 @@
 
 use super::backends::{Login, login_of};
 use crate::boot::Settings;
+use crate::health::OwnCertificate;
 use crate::host::{SHARED_STORAGE_BRICK, certificate_folder_here, is_roots_alone};
 use crate::membership::CallingEnd;
 use crate::model::SHARED_STORAGE;
@@ -15,7 +16,6 @@ use async_trait::async_trait;
 use backend_local::SharedPort;
 use coord_api::without_parameters;
 use gluster_tls::{CertificateFiles, Tls};
-use std::collections::BTreeSet;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -182,14 +182,14 @@ fn parameter_of<'u>(url: &'u str, name: &str) -> Option<&'u str> {
 }
 
 /// Files of certificates that this node uses; `is_encrypted`: management is.
-pub fn certificates(settings: &Settings, is_encrypted: bool) -> Vec<String> {
-    let own = settings.http.tls.as_ref().map(|(certificate, _)| certificate.clone());
-    let stock =
-        [certificate_folder_here().join("glusterfs.pem"), listening_files(settings).certificate];
+pub fn certificates(settings: &Settings, is_encrypted: bool) -> Vec<OwnCertificate> {
+    let stock = [CertificateFiles::in_folder(certificate_folder_here()), listening_files(settings)];
+    let stock = stock.into_iter().filter(|_| is_encrypted).map(|it| (it.certificate, it.key));
     let url = super::address(&settings.coordinator).unwrap_or_default();
-    let for_service = parameter_of(&url, "cert").map(PathBuf::from);
-    let used = own.into_iter().chain(stock.into_iter().filter(|_| is_encrypted)).chain(for_service);
-    BTreeSet::from_iter(used.map(|path| path.display().to_string())).into_iter().collect()
+    let [certificate, key] = ["cert", "key"].map(|it| parameter_of(&url, it).map(PathBuf::from));
+    let used = settings.http.tls.clone().into_iter().chain(stock).chain(certificate.zip(key));
+    let text = |path: PathBuf| path.display().to_string();
+    used.map(|(own, key)| OwnCertificate { certificate: text(own), key: text(key) }).collect()
 }
 
 /// The listener's side of it.
@@ -255,7 +255,10 @@ mod tests {
     fn the_certificate_for_the_service_is_watched() {
         let mut settings = Settings::default();
         settings.coordinator.url = "etcd://h?ca=/ca&cert=/c&key=/k".into();
-        assert_eq!(certificates(&settings, false), ["/c"]);
+        assert_eq!(
+            certificates(&settings, false),
+            [OwnCertificate { certificate: "/c".into(), key: "/k".into() }]
+        );
     }
 
     #[test]

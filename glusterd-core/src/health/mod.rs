@@ -21,6 +21,7 @@ mod symptoms;
 mod trend;
 mod workdir;
 
+pub use certificates::OwnCertificate;
 pub use clients::{
     ClientCounter, MountsByBrick, mount_count, mounting_machines, rebalancing_machines,
 };

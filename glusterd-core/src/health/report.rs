@@ -138,6 +138,11 @@ pub enum Symptom {
         file: String,
         days: i64,
     },
+    /// `why` ends a sentence about it.
+    CertificateUnusable {
+        file: String,
+        why: String,
+    },
     RevocationListEnds(EndingList),
     /// `secondary`: the volume at the other site.
     ReplicationTrouble {
@@ -253,6 +258,8 @@ pub fn report(own: OwnState<'_>) -> NodeReport {
         }
     }
     symptoms.extend(own.sample.certificates.lists.iter().cloned().map(Symptom::RevocationListEnds));
+    let unusable = own.sample.certificates.unusable.iter().cloned();
+    symptoms.extend(unusable.map(|(file, why)| Symptom::CertificateUnusable { file, why }));
     let ending =
         own.sample.certificates.days_left.iter().filter(|(_, days)| *days < CERTIFICATE_DAYS);
     symptoms.extend(
@@ -381,7 +388,7 @@ mod tests {
         let bricks = [(key("/a"), usage)].into_iter().collect();
         let days_left = vec![("/c".to_owned(), 40), ("/d".to_owned(), 20)];
         let certificates =
-            crate::health::certificates::CertificateEnds { days_left, lists: vec![] };
+            crate::health::certificates::CertificateEnds { days_left, ..Default::default() };
         let sample = NodeSample { bricks, certificates, ..NodeSample::default() };
         let range = ClientRange { least: 1, most: 2 };
         let clients = [(key("/b"), range)].into_iter().collect();

@@ -3,7 +3,7 @@
 //!
 //! A disk that does not answer holds up its own bricks alone: they are asked again once it has.
 
-use super::certificates::{CertificateEnds, certificate_ends};
+use super::certificates::{CertificateEnds, OwnCertificate, certificate_ends};
 use super::mounts::{MountWatch, NodeMount, disconnected, of_removed_version};
 use super::stalls::{BrickCheck, StallWatch};
 use super::trend::Trends;
@@ -85,7 +85,7 @@ pub struct Sampler {
     host: Arc<dyn Host>,
     supervisor: Arc<Supervisor>,
     /// Files of the daemon's own certificates.
-    certificates: Vec<String>,
+    certificates: Vec<OwnCertificate>,
     trends: Arc<Trends>,
     write_clock: WriteClock,
     note_reads: DiskReads,
@@ -108,7 +108,7 @@ impl Sampler {
         store: Arc<Store>,
         host: Arc<dyn Host>,
         supervisor: Arc<Supervisor>,
-        certificates: Vec<String>,
+        certificates: Vec<OwnCertificate>,
         trends: Arc<Trends>,
         write_clock: WriteClock,
     ) -> Arc<Sampler> {

@@ -49,6 +49,7 @@ pub(super) fn of_symptom(node: &str, symptom: &Symptom) -> Option<Finding> {
         Symptom::Corrupted { volume, brick, files } => files_corrupted(node, volume, brick, *files),
         Symptom::HealGrows { volume, brick } => heal_grows(node, volume, brick),
         Symptom::CertificateEnds { file, days } => certificate_ends(node, file, *days),
+        Symptom::CertificateUnusable { file, why } => certificate_unusable(node, file, why),
         Symptom::RevocationListEnds(list) => revocation_list_ends(node, list),
         Symptom::ReplicationTrouble { volume, secondary, why, remedy } => {
             let reason =
@@ -360,6 +361,14 @@ fn certificate_ends(node: &str, file: &str, days: i64) -> Finding {
     };
     let remedy = format!("Put a new certificate into {file} on {node}");
     finding("certificate-ends", severity, &format!("{file} on {node}"), reason, remedy)
+}
+
+fn certificate_unusable(node: &str, file: &str, why: &str) -> Finding {
+    let reason = format!(
+        "The certificate {file} on {node} {why}. Programs that run may show the former one until it ends, and can show none after a restart"
+    );
+    let remedy = format!("Put a certificate and its key in their places on {node}");
+    finding("certificate-unusable", Severity::Error, &format!("{file} on {node}"), reason, remedy)
 }
 
 fn revocation_list_ends(node: &str, list: &EndingList) -> Finding {

@@ -116,12 +116,23 @@ impl RemoteDaemon {
         me: NodeId,
         here: &CallingEnd,
     ) -> Result<Option<RemoteDaemon>> {
-        let failed = |error: CallError| Error::none(ErrorKind::Unavailable).because(error);
-        let client = connect((at, daemon_port()).into(), here).await.map_err(failed)?;
+        RemoteDaemon::look_at(at, me, here).await.map_err(|error| match error {
+            CallError::Malformed(why) => Error::none(ErrorKind::Corrupt).because(why),
+            error => Error::none(ErrorKind::Unavailable).because(error),
+        })
+    }
+
+    /// The same with the error of the call.
+    pub(super) async fn look_at(
+        at: IpAddr,
+        me: NodeId,
+        here: &CallingEnd,
+    ) -> std::result::Result<Option<RemoteDaemon>, CallError> {
+        let client = connect((at, daemon_port()).into(), here).await?;
         let asked = LookReq { node: me.to_string() }.to_bytes();
         match client.call(ProgramId::JOIN, JoinProc::LOOK.0, &asked, LOOK).await {
             Err(CallError::Refused(_)) => Ok(None),
-            answer => Ok(Some(RemoteDaemon { client, at, about: read(answer)? })),
+            answer => Ok(Some(RemoteDaemon { client, at, about: LookRsp::from_bytes(&answer?)? })),
         }
     }
 

@@ -29,6 +29,8 @@ pub enum Unanswered {
     Away,
     /// One does, or may; the text says what went wrong.
     Failed(String),
+    /// One does, and a certificate of one of the two may have ended. The text says what is known of it.
+    Untrusted(String),
 }
 
 #[async_trait]
@@ -114,8 +116,17 @@ impl MemberClient for PeerPort {
     }
 
     async fn node_at(&self, me: NodeId, at: IpAddr) -> Result<Option<NodeId>, Unanswered> {
-        let found = RemoteDaemon::connect_to(at, me, &self.here).await;
-        let found = found.map_err(|error| Unanswered::Failed(cause(&error)))?;
+        let found = RemoteDaemon::look_at(at, me, &self.here).await;
+        let found = found.map_err(|error| match (error, &self.here.tls) {
+            (CallError::Connect(why), Some(tls)) if tls.may_fail_for_dates(&why) => {
+                Unanswered::Untrusted(why.to_string())
+            }
+            // It has shown a certificate that counts here. With TLS 1.3 it judges this node's only after the handshake is over here.
+            (CallError::Disconnected, Some(_)) => Unanswered::Untrusted(
+                "it hangs up, and may refuse this node's certificate".to_owned(),
+            ),
+            (error, _) => Unanswered::Failed(error.to_string()),
+        })?;
         Ok(found.map(|found| found.node().unwrap_or(NodeId(Uuid::nil()))))
     }
 }

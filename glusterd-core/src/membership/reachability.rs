@@ -4,10 +4,11 @@
 //! the service may be down for all. Where there is a session and too few members have one for server
 //! quorum, the others may run stock's daemon, or be on their way to the service. The node finds out as
 //! stock does: by how many members it can reach. See docs/decisions/0052 and 0076. Whoever has the address of a member
-//! that is gone, and is another node or none, does not count for long.
+//! that is gone, and is another node or none, does not count for long. Where the end of a certificate may keep a daemon from saying
+//! who it is, the count is uncertain, and no brick ends for it (decision 0178).
 
 use super::alive::Announced;
-use super::member_client::MemberClient;
+use super::member_client::{MemberClient, Unanswered};
 use super::members::Members;
 use crate::host::{Contact, Host};
 use crate::model::{NodeId, Peer, daemon_port};
@@ -127,6 +128,7 @@ async fn count(
     let (mut up, mut perhaps) = counted.count(&found, Instant::now());
     up.insert(view.me);
     perhaps.extend(&up);
+    perhaps.extend(counted.answerers.untrusted(&found));
     let has_quorum = view.is_server_quorum(&up);
     let has_lasted = counted.lacks_quorum_for(has_quorum, Instant::now()) >= silence;
     let are_certain = has_quorum || (has_lasted && !view.is_server_quorum(&perhaps));
@@ -184,9 +186,17 @@ struct Ways {
     members: Arc<Members>,
 }
 
-/// What is behind addresses of members that take connections, and when that was asked last.
+/// What is behind addresses of members that take connections.
 #[derive(Default)]
-struct Answerers(Mutex<BTreeMap<(NodeId, IpAddr), (Instant, Contact)>>);
+struct Answerers(Mutex<BTreeMap<(NodeId, IpAddr), Answerer>>);
+
+#[derive(Clone, Copy)]
+struct Answerer {
+    asked: Instant,
+    found: Contact,
+    /// Certificates have kept it from answering.
+    is_untrusted: bool,
+}
 
 impl Answerers {
     /// Whoever takes connections is the member until he has answered: a daemon that knows nothing yet lets others wait
@@ -201,26 +211,49 @@ impl Answerers {
         let Contact::Accepted(at) = contact else { return contact };
         let mut all = self.0.lock();
         let known = all.get(&(peer, at)).copied();
-        let found = known.map_or(contact, |(_, found)| found);
-        if known.is_none_or(|(asked, _)| asked.elapsed() >= ASK_AGAIN) {
-            all.insert((peer, at), (Instant::now(), found));
+        if known.is_none_or(|it| it.asked.elapsed() >= ASK_AGAIN) {
+            let asked = Instant::now();
+            let meanwhile =
+                known.unwrap_or(Answerer { asked, found: contact, is_untrusted: false });
+            all.insert((peer, at), Answerer { asked, ..meanwhile });
             let (answerers, client) = (self.clone(), client.clone());
             tokio::spawn(async move {
-                let begun = Instant::now();
-                let found = match client.node_at(me, at).await {
-                    Ok(node) if node.is_none_or(|node| node == peer) => contact,
-                    Ok(_) => Contact::Silent,
-                    Err(_) if begun.elapsed() >= SPEECHLESS => contact,
-                    // Its daemon may be about to start.
-                    Err(_) => Contact::Refused,
-                };
-                if found != contact {
-                    tracing::warn!(%peer, %at, "another node, or none, answers at this member's address: it does not count for quorum");
-                }
-                answerers.0.lock().insert((peer, at), (Instant::now(), found));
+                let answerer = Answerer::ask(&*client, me, peer, at).await;
+                answerers.0.lock().insert((peer, at), answerer);
             });
         }
-        found
+        known.map_or(contact, |it| it.found)
+    }
+
+    /// The members among `found` that may be there, for all that certificates let this node know.
+    fn untrusted(&self, found: &BTreeMap<NodeId, Contact>) -> Vec<NodeId> {
+        let all = self.0.lock();
+        // An address that takes no connections any more is not asked again.
+        let is_recent = |it: &Answerer| it.asked.elapsed() < ASK_AGAIN + EXCHANGE;
+        let untrusted = all.iter().filter(|(_, it)| it.is_untrusted && is_recent(it));
+        let nodes = untrusted.map(|((node, _), _)| *node);
+        nodes.filter(|node| found.get(node) == Some(&Contact::Refused)).collect()
+    }
+}
+
+impl Answerer {
+    async fn ask(client: &dyn MemberClient, me: NodeId, peer: NodeId, at: IpAddr) -> Answerer {
+        let begun = Instant::now();
+        let said = client.node_at(me, at).await;
+        let found = match &said {
+            Ok(node) if node.is_none_or(|node| node == peer) => Contact::Accepted(at),
+            Ok(_) => Contact::Silent,
+            Err(_) if begun.elapsed() >= SPEECHLESS => Contact::Accepted(at),
+            // Its daemon may be about to start.
+            Err(_) => Contact::Refused,
+        };
+        let is_untrusted = matches!(said, Err(Unanswered::Untrusted(_)));
+        if let Err(Unanswered::Untrusted(why)) = said {
+            tracing::error!(%peer, %at, why, "certificates keep this node from knowing who is at this member's address: no brick ends for that. 'glusterd check' on both nodes examines them");
+        } else if found != Contact::Accepted(at) {
+            tracing::warn!(%peer, %at, "another node, or none, answers at this member's address: it does not count for quorum");
+        }
+        Answerer { asked: Instant::now(), found, is_untrusted }
     }
 }
 
@@ -265,7 +298,6 @@ impl Reached {
 mod tests {
     use super::*;
     use crate::host::fake::FakeHost;
-    use crate::membership::Unanswered;
     use crate::model::PeerState;
     use crate::store::{Edit, Freshness, Pool, keys::ALIVE};
     use crate::supervise::sample::{ME, OTHER};
@@ -314,6 +346,37 @@ mod tests {
         // Stock's daemon does not say, and a frozen one says nothing.
         check(Ok(None), 0, accepted).await;
         check(Err(Unanswered::Away), 10, accepted).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn certificates_that_hide_a_member_leave_the_count_uncertain() {
+        for (says, are_certain) in [
+            (Unanswered::Untrusted("expired".into()), false),
+            (Unanswered::Failed("closed".into()), true),
+        ] {
+            let (hostnames, state) = (vec!["other".to_owned()], PeerState::Befriended);
+            let store =
+                Store::open(Mem::new().connect("a"), Pool(uuid::Uuid::nil()), View::alone(ME));
+            let versioned = store.followed_to(Revision(0), RETURN).await.unwrap();
+            let peer = Edit::PutPeer(Peer { id: OTHER, hostnames, state });
+            store.commit(&versioned, &[peer]).await.unwrap();
+            let host = Arc::new(FakeHost::new(1));
+            host.add_reachable("other");
+            let members = Arc::new(Members::new(store.clone(), host.clone()));
+            let client = Arc::new(Says(Err(says), Duration::ZERO));
+            let session = Arc::new(Announced::new(None));
+            tokio::spawn(track_reachable_peers(
+                store.clone(),
+                host,
+                client,
+                members,
+                session,
+                SILENCE_MAX,
+            ));
+            sleep(EXCHANGE * 10).await;
+            let view = store.view();
+            assert_eq!((view.has_server_quorum(), view.counted), (false, are_certain));
+        }
     }
 
     #[tokio::test(start_paused = true)]

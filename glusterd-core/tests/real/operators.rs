@@ -356,7 +356,10 @@ fn others_reach_it_with_certificate_and_token_alone() {
     assert_eq!((get(""), get("x"), get(TOKEN)), (401, 401, 200));
     // It is valid for twenty days, and a longer one is taken without a restart.
     finds(node, &["certificate-ends"], 1);
-    assert_eq!(node.sh(&certificate.replace("-days 20", "-days 90")).exit, 0);
+    let renew = certificate.replace("-days 20", "-days 90");
+    assert_eq!(node.sh(&renew.replace("http.key", "misplaced.key")).exit, 0);
+    finds(node, &["certificate-unusable"], 2);
+    assert_eq!(node.sh(&renew).exit, 0);
     finds(node, &[], 0);
 }
 

@@ -3,6 +3,7 @@
 
 use super::field::{Backend, Field, Plan};
 use super::former_bricks::{must, refused};
+use super::forming::bricks;
 use super::operators::finds;
 use super::pool::{Pool, host};
 use super::sandbox::{Kind, Sandbox};
@@ -348,4 +349,33 @@ fn nodes_with_and_without_encrypted_management_are_named() {
     field.node(2).until("it is found", super::field::SETTLE, |it| {
         it.sh("glusterd health").out.contains("Management is encrypted on node1, and not on node2")
     });
+}
+
+/// Node 1 has a certificate that the others take, and they have one that has ended: each way of a refusal is met.
+#[test]
+fn certificates_that_have_ended_end_no_brick_while_the_service_is_away() {
+    let field = Field::new(Plan { session_ttl_s: 4, ..Plan::of(Backend::Etcd, 3) });
+    let ended = "faketime -f -9d openssl req -new -x509 -key glusterfs.key -subj /CN=Former -days 2 -out ended";
+    must(field.node(1), &format!("{FOLDER}; {CERTIFICATES}; {ended}; cat ended >> glusterfs.ca"));
+    for node in [2, 3] {
+        must(field.node(node), &format!("{FOLDER}; {CERTIFICATES}"));
+        field.node(1).copy_folder("/run/ssl", field.node(node), "/run/ssl");
+    }
+    field.all().for_each(|node| field.start(node));
+    field.form_pool(3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume set v cluster.server-quorum-type server");
+    field.must(1, "volume start v");
+    let ran = bricks(&field);
+    for node in [2, 3] {
+        must(field.node(node), "cp /run/ssl/ended /run/ssl/glusterfs.pem");
+    }
+    field.cut_off_service();
+    // A refusal that is not understood ends bricks after half a minute, by which time each member is asked a third time.
+    field.until("three questions", super::field::SETTLE, |field| {
+        assert_eq!(bricks(field), ran, "{}", field.logs());
+        let log = |node| field.node(node).read("/var/log/glusterfs/glusterd.log");
+        field.all().all(|node| log(node).matches("certificates keep this node").count() >= 6)
+    });
+    assert_eq!(bricks(&field), ran);
 }
