@@ -283,7 +283,11 @@ impl Supervisor {
         process: &Running,
         graceful: bool,
     ) -> Result<(), String> {
-        process_memory::note_left(&*self.host, path, process.pid).await;
+        process_memory::note_leaving(&*self.host, path, process.pid).await;
+        if process.is_multiplexing {
+            // The brick's volfile may be on its way. The process would take it for a new graph once the brick has left.
+            tokio::time::sleep(super::reload::LOADING).await;
+        }
         let (procedure, nothing) = (BrickProc::TERMINATE, Dict::new());
         let mut call = ProcessCall::new(procedure, path, nothing, TERMINATE_BOUND);
         if graceful {

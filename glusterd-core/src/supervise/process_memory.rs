@@ -15,8 +15,11 @@ use std::io::{self, ErrorKind};
 use xxhash_rust::xxh64::xxh64;
 
 const NOTE_BYTES_MAX: u64 = 512;
-/// Before a pid, in the name of an empty file among those of a path: the brick has left that process.
+/// Before a pid, in the name of a file among those of a path: the brick has left that process. The file is empty, or says when the brick
+/// was asked to, in seconds since 1970.
 const LEFT: &str = "left-";
+/// For so long after that the brick counts as gone though its pid file still names the process.
+const LEAVING_S: u64 = 30;
 
 fn top(host: &dyn Host) -> String {
     format!("{}/multiplexed", host.dirs().run)
@@ -55,10 +58,24 @@ pub(super) async fn note(host: &dyn Host, volume: &Volume, path: &str, pid: i32)
     host.write(&brick_note(host, path), text.as_bytes()).await
 }
 
-/// To be called before the brick at `path` is asked to leave the process `pid`, when it has left by itself, and when the process has not taken it.
+/// To be called before the brick at `path` is asked to leave the process `pid`.
+pub(super) async fn note_leaving(host: &dyn Host, path: &str, pid: i32) {
+    write_left_note(host, path, pid, &host.unix_time_s().to_string()).await;
+}
+
+/// To be called when the brick at `path` has left the process `pid` by itself, and when the process has not taken it.
 pub(super) async fn note_left(host: &dyn Host, path: &str, pid: i32) {
+    write_left_note(host, path, pid, "").await;
+}
+
+async fn is_leaving(host: &dyn Host, path: &str, pid: i32) -> bool {
+    let since = host.text_of(&left_note(host, path, pid), NOTE_BYTES_MAX).await.parse::<u64>();
+    since.is_ok_and(|since| since.abs_diff(host.unix_time_s()) < LEAVING_S)
+}
+
+async fn write_left_note(host: &dyn Host, path: &str, pid: i32, text: &str) {
     forget_brick(host, path).await;
-    match host.write(&left_note(host, path, pid), b"").await {
+    match host.write(&left_note(host, path, pid), text.as_bytes()).await {
         // Only the paths of shared processes have a folder.
         Err(error) if error.kind() != ErrorKind::NotFound => {
             tracing::warn!(path, %error, "a process may go on getting the volfile of a brick that has left it");
@@ -98,6 +115,7 @@ pub async fn former_processes(host: &dyn Host, volume: &Volume, brick: &Brick) -
     // The process may have kept the brick, or stock's daemon may have attached it there again.
     if !pids.is_empty()
         && let Some(present) = host.process_of(&host.dirs().brick_pid_file(volume, brick)).await
+        && !is_leaving(host, &brick.path, present.pid).await
     {
         pids.remove(&present.pid);
     }

@@ -22,7 +22,7 @@ const DISK_LOOK_TIMEOUT: Duration = Duration::from_secs(3);
 const FETCH_BOUND: Duration = Duration::from_secs(5);
 const LOOK: Duration = Duration::from_millis(20);
 /// A process does not say when it has loaded what it was given.
-const LOADING: Duration = Duration::from_millis(300);
+pub(super) const LOADING: Duration = Duration::from_millis(300);
 
 /// It is there from the request to load the volfile until the brick fetches that.
 fn awaited_mark(host: &dyn Host, volume: &Volume, brick: &Brick) -> String {

@@ -301,6 +301,35 @@ async fn multiplexed_bricks_share_a_process_until_the_last() {
     assert_eq!(node.host.processes(), []);
 }
 
+/// A volfile that was handed out a moment ago has to reach the process while that still has the brick.
+#[tokio::test(start_paused = true)]
+async fn a_shared_process_gets_no_volfile_of_a_brick_for_a_while_before_that_leaves() {
+    let volumes = vec![volume("v", &["/bricks/a"]), volume("w", &["/bricks/c"])];
+    let mut node = SupervisedNode::new(volumes).await;
+    node.view = with_global(node.view, "cluster.brick-multiplex", "on");
+    assert_eq!(node.converge().await, [""; 0]);
+    let (pid, host) = (node.pid("v", "/bricks/a"), node.host.clone());
+    let v = volume("v", &["/bricks/a"]);
+    let refused = async || crate::supervise::former_processes(&*host, &v, &v.bricks[0]).await;
+    assert!(refused().await.is_empty());
+    node.client.calls();
+
+    node.change("v", |v| v.status = Status::Stopped);
+    let meanwhile = async {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        assert_eq!(node.client.calls(), []);
+        assert!(host.has_file("/var/run/gluster/vols/v/h-bricks-a.pid"));
+        assert_eq!(refused().await, [pid].into());
+    };
+    assert_eq!(tokio::join!(node.converge(), meanwhile).0, [""; 0]);
+    assert_eq!(node.client.calls(), [(BrickProc::TERMINATE, "/bricks/a".to_owned())]);
+
+    node.change("v", |v| (v.status, v.start_epoch) = (Status::Started, 2));
+    assert_eq!(node.converge().await, [""; 0]);
+    assert_eq!(node.pid("v", "/bricks/a"), pid);
+    assert!(refused().await.is_empty());
+}
+
 #[tokio::test]
 async fn a_brick_joins_no_process_that_calls_the_nodes_former_name() {
     let volumes = vec![volume("v", &["/bricks/a"]), volume("w", &["/bricks/c"])];

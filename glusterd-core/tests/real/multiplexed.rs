@@ -318,7 +318,10 @@ fn a_process_gets_no_volfile_of_a_brick_with_bitrot_detection_that_has_left_it()
     writer.end(&field.client);
     let new_graphs =
         "grep -h -E 'binding to .* failed|signal received' /var/log/glusterfs/bricks/*";
-    assert_eq!(field.each(&[1, 2, 3], |node| field.node(node).sh(new_graphs).out), [""; 3]);
+    for node in field.all().map(|node| field.node(node)) {
+        let logs = "cd /var/log/glusterfs; tail -n 80 glusterd.log; grep -B40 -E 'binding to|signal received' bricks/*";
+        assert_eq!(node.sh(new_graphs).out, "", "{}", node.sh(logs).out);
+    }
 }
 
 /// The process listens at the socket of the brick that it was started for.
