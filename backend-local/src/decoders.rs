@@ -30,9 +30,9 @@ pub fn frames(bytes: &[u8]) {
 
 fn decoded<T: Serialize + DeserializeOwned>(bytes: &[u8]) {
     if let Ok(value) = postcard::from_bytes::<T>(bytes) {
-        let written = postcard::to_stdvec(&value).expect("what was read can be written");
+        let written = postcard::to_vec(&value).expect("what was read can be written");
         let again: T = postcard::from_bytes(&written).expect("what was written can be read");
-        assert_eq!(postcard::to_stdvec(&again).ok(), Some(written));
+        assert_eq!(postcard::to_vec(&again).ok(), Some(written));
     }
 }
 
@@ -78,8 +78,8 @@ pub fn commands(bytes: &[u8]) {
         state.apply(index, &command);
         (index, rest) = (index + 1, left);
     }
-    let written = postcard::to_stdvec(&state.dump()).expect("a state can be written");
+    let written = postcard::to_vec(&state.dump()).expect("a state can be written");
     let dump = postcard::from_bytes(&written).expect("a state that was written can be read");
     let again = StoreState::restore(dump).expect("a state that was written is one");
-    assert_eq!(postcard::to_stdvec(&again.dump()).ok(), Some(written));
+    assert_eq!(postcard::to_vec(&again.dump()).ok(), Some(written));
 }

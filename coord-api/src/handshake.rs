@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::crypto::aws_lc_rs;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
@@ -92,7 +93,8 @@ fn server_name(host: &str) -> Option<ServerName<'static>> {
 fn config(files: &TlsFiles) -> Option<Result<ClientConfig, rustls::Error>> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates(&files.ca)?);
-    let builder = ClientConfig::builder().with_root_certificates(roots);
+    let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
+    let builder = builder.with_safe_default_protocol_versions().ok()?.with_root_certificates(roots);
     match &files.identity {
         None => Some(Ok(builder.with_no_client_auth())),
         Some((certificate, key)) => {

@@ -325,7 +325,7 @@ mod tests {
     impl SessionService for Arc<Scripted> {
         async fn heartbeat(&self) -> Result<()> {
             let left = |answers: usize| answers.checked_sub(1);
-            match self.answers.fetch_update(Ordering::SeqCst, Ordering::SeqCst, left) {
+            match self.answers.try_update(Ordering::SeqCst, Ordering::SeqCst, left) {
                 Ok(_) => Ok(()),
                 Err(_) if self.is_ended => Err(ErrorKind::SessionLost.into()),
                 Err(_) => std::future::pending().await,

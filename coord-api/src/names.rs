@@ -128,7 +128,7 @@ impl Key {
     fn suffix(&self) -> Option<(&str, SessionId)> {
         let (stem, suffix) = self.name.rsplit_once('@')?;
         let (id, counter) = suffix.split_once('-')?;
-        Some((stem, SessionId(hex(id)?))).filter(|_| hex(counter).is_some())
+        hex(counter).and(Some((stem, SessionId(hex(id)?))))
     }
 }
 

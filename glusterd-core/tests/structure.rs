@@ -327,6 +327,19 @@ fn a_crate_depends_only_on_crates_below_it() {
     check(faults);
 }
 
+/// When the Raft crate asks for a newer version than the replacement has, cargo takes the original and only warns (docs/decisions/0008).
+#[test]
+fn the_histogram_without_tables_is_in_use() {
+    for lock in ["Cargo.lock", "fuzz/Cargo.lock"] {
+        let text = read(lock);
+        let mut packages = text.split("[[package]]");
+        let is_original = |entry: &str| {
+            entry.contains("name = \"base2histogram\"") && entry.contains("source = ")
+        };
+        assert!(!packages.any(is_original), "{lock}: raise the version of backend-local/histogram");
+    }
+}
+
 #[test]
 fn files_are_short_and_say_what_they_are() {
     let mut faults = Vec::new();

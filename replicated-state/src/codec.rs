@@ -4,7 +4,9 @@
 //! postcard. A record whose checksum does not match is an error. No type of the Raft crate is ever
 //! written: its layout may change with any release.
 
+use postcard::{DecodeError, DeserializerError, UnexpectedEnd};
 use serde::{Serialize, de::DeserializeOwned};
+use std::convert::Infallible;
 use std::io;
 use xxhash_rust::xxh64::xxh64;
 
@@ -14,8 +16,8 @@ const HEAD_BYTES: usize = 9;
 
 /// The record as stored.
 pub fn seal<T: Serialize>(body: &T) -> io::Result<Vec<u8>> {
-    let head = vec![0; HEAD_BYTES];
-    let mut out = postcard::to_extend(body, head).map_err(|e| io::Error::other(e.to_string()))?;
+    let mut out = vec![0; HEAD_BYTES];
+    postcard::to_extend(body, &mut out).map_err(io::Error::other)?;
     fill_head(&mut out);
     Ok(out)
 }
@@ -54,11 +56,24 @@ pub fn unseal<T: DeserializeOwned>(record: &[u8], what: &str) -> io::Result<T> {
     if head[1..] != xxh64(body, 0).to_le_bytes() {
         return Err(corrupt(format!("{what}: checksum does not match")));
     }
-    match postcard::take_from_bytes(body) {
-        Ok((value, [])) => Ok(value),
-        Ok(_) => Err(corrupt(format!("{what}: bytes left over"))),
-        Err(error) => Err(corrupt(format!("{what}: {error}"))),
-    }
+    postcard::from_bytes_exact(body).map_err(|error| unreadable(what, &error))
+}
+
+/// A message of another member, which has no envelope. Bytes after it are ignored.
+///
+/// # Errors
+/// `InvalidData` if the bytes do not begin with a `T`.
+pub fn read_message<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+    postcard::from_bytes(bytes).map_err(|error| unreadable("a message", &error))
+}
+
+/// The library's own texts are names such as `Pop`, which tell an administrator nothing.
+fn unreadable(what: &str, error: &DeserializerError<UnexpectedEnd, Infallible>) -> io::Error {
+    corrupt(match error {
+        DeserializerError::Decode(DecodeError::Pop(_)) => format!("{what}: cut short"),
+        DeserializerError::TrailingBytes => format!("{what}: bytes left over"),
+        other => format!("{what}: a value that this glusterd does not know ({other})"),
+    })
 }
 
 /// An error that means damaged or foreign data.

@@ -156,7 +156,7 @@ mod tests {
         let space = Space::new("config").unwrap();
         let key = Key::new(&space, "k").unwrap();
         let check = |command: StoreCommand, bytes: &[u8]| {
-            assert_eq!(postcard::to_stdvec(&command).unwrap(), bytes, "{command:?}");
+            assert_eq!(postcard::to_vec(&command).unwrap(), bytes, "{command:?}");
             assert_eq!(postcard::from_bytes::<StoreCommand>(bytes).unwrap(), command);
         };
         check(

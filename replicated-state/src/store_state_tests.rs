@@ -156,9 +156,9 @@ fn a_dump_restores_everything() {
     state.apply(4, &put_node(3));
     state.apply(5, &txn(vec![], vec![put("a", "1"), put("b", "2")]));
     state.apply(6, &txn(vec![], vec![Op::Delete { key: key("b") }]));
-    let bytes = postcard::to_stdvec(&state.dump()).unwrap();
+    let bytes = postcard::to_vec(&state.dump()).unwrap();
     let mut again = StoreState::restore(postcard::from_bytes(&bytes).unwrap()).unwrap();
-    assert_eq!(postcard::to_stdvec(&again.dump()).unwrap(), bytes);
+    assert_eq!(postcard::to_vec(&again.dump()).unwrap(), bytes);
     again.apply(7, &StoreCommand::CloseSession { id: 3 });
     assert_eq!(again.entry(&node(3)), None, "the session's keys are known after a restore");
 }

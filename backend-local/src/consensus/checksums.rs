@@ -23,7 +23,7 @@ pub struct LogChecksums {
 }
 
 pub fn checksum(entry: &EntryForm) -> io::Result<Checksum> {
-    let bytes = postcard::to_stdvec(&entry.payload).map_err(io::Error::other)?;
+    let bytes = postcard::to_vec(&entry.payload).map_err(io::Error::other)?;
     Ok((entry.id, xxh64(&bytes, 0)))
 }
 

@@ -68,7 +68,9 @@ impl MemberConfig {
             replication_lag_threshold: self.snapshot_every + self.snapshot_every / 5,
             install_snapshot_timeout: 30_000,
             max_payload_entries: 512,
+            // A sole voter must not elect itself before it has asked its followers. See `RaftNode::set_timers`.
             enable_tick: false,
+            enable_elect: false,
             enable_pre_vote: Some(true),
             // A restarted leader has to be elected again: an entry of its new term then commits what was not
             // acknowledged before.

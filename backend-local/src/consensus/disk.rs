@@ -5,7 +5,7 @@
 //! refuse new changes. A failed sync is never repeated: nobody knows what the kernel has dropped.
 
 use parking_lot::{Condvar, Mutex};
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -205,28 +205,28 @@ impl DiskFile {
 }
 
 impl StorageBackend for DiskFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.file.metadata()?.len())
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.file.read_exact_at(out, offset)
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.file.read_exact_at(out, offset)?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let now = self.len()?;
         if len <= now {
-            return self.file.set_len(len);
+            return Ok(self.file.set_len(len)?);
         }
-        self.disk.with_room(|| self.grow(now, len))
+        Ok(self.disk.with_room(|| self.grow(now, len))?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        self.disk.sync(&self.file)
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(self.disk.sync(&self.file)?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.disk.with_room(|| self.file.write_all_at(data, offset))
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        Ok(self.disk.with_room(|| self.file.write_all_at(data, offset))?)
     }
 }
 

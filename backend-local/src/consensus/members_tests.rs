@@ -64,14 +64,14 @@ impl PeerTransport for CuttableTransport {
             let delay = *self.board.recovery_delay.lock();
             tokio::time::sleep(delay).await;
         }
-        let bytes = postcard::to_stdvec(&request).expect("every request can be written");
+        let bytes = postcard::to_vec(&request).expect("every request can be written");
         let request = postcard::from_bytes(&bytes).expect("and read");
         let served = tokio::time::timeout(timeout, node.serve(request)).await;
         let reply = served.map_err(|_| PeerCallError::Lost("no answer".into()))?;
         if !open() {
             return Err(PeerCallError::Lost("cut meanwhile".into()));
         }
-        let bytes = postcard::to_stdvec(&reply).expect("every reply can be written");
+        let bytes = postcard::to_vec(&reply).expect("every reply can be written");
         Ok(postcard::from_bytes(&bytes).expect("and read"))
     }
 
@@ -402,6 +402,40 @@ async fn all_restart_and_serve_at_once() {
     }
     let soon = ReadOpts::linearizable().within(SOON);
     assert_eq!(value(&cluster.handle(1), "a", soon).await.as_deref(), Some("1"));
+    cluster.stop().await;
+}
+
+/// What waits for a change looks up addresses and reads the store.
+#[tokio::test(flavor = "multi_thread")]
+async fn heartbeats_and_entries_are_no_change_of_the_leader() {
+    let mut cluster = TestCluster::start(3).await;
+    let leader = cluster.leader_among(&[0, 1, 2]).await;
+    let follower = (leader + 1) % 3;
+    put(&cluster.handle(leader), "a", "1").await;
+    assert!(value(&cluster.handle(follower), "a", ReadOpts::linearizable()).await.is_some());
+    let (term, mut changes) =
+        (cluster.nodes[follower].term(), cluster.nodes[follower].leadership());
+    put(&cluster.handle(leader), "a", "2").await;
+    let changed = tokio::time::timeout(Duration::from_millis(500), changes.changed()).await;
+    // On a busy machine there may be an election.
+    assert!(changed.is_err() || cluster.nodes[follower].term() != term);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_is_left_with_the_only_vote_leads() {
+    let mut cluster = TestCluster::start(2).await;
+    let leader = cluster.leader_among(&[0, 1]).await;
+    let (retiring, left) = (&cluster.nodes[leader], &cluster.nodes[1 - leader]);
+    retiring.retire(retiring.identity.node).await.unwrap();
+    let mut changes = left.leadership();
+    let leads = async {
+        while !left.leads() {
+            changes.changed().await;
+        }
+    };
+    tokio::time::timeout(SOON, leads).await.expect("the only voter leads");
+    put(&cluster.handle(leader), "a", "1").await;
     cluster.stop().await;
 }
 

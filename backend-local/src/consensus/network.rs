@@ -11,11 +11,13 @@ use crate::consensus::state_machine::{Raft, RaftSnapshot, SnapshotMeta};
 use crate::consensus::voting::Voting;
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::errors::{
+    NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable,
+};
 use openraft::metrics::RaftServerMetrics;
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::WatchReceiverOf;
@@ -109,6 +111,26 @@ fn unexpected<T>(reply: &PeerResponse) -> RpcResult<T> {
     Err(NetworkError::from_string(format!("an answer to another question: {reply:?}")).into())
 }
 
+/// What `reply` says about the entries after `prev` up to `last`. A reply that cannot be meant for them is an error of the network.
+fn append_result(
+    reply: &PeerResponse,
+    prev: Option<LogId>,
+    last: Option<LogId>,
+) -> RpcResult<AppendResult<Types>> {
+    let PeerResponse::Append(answer) = reply else { return unexpected(reply) };
+    match (answer, prev) {
+        (AppendReply::Success, _) => Ok(Ok(last)),
+        (AppendReply::Partial(upto), _) if (prev..=last).contains(&upto.map(LogId::from)) => {
+            Ok(Ok(upto.map(LogId::from)))
+        }
+        (AppendReply::Conflict, Some(log_id)) => {
+            Ok(Err(AppendError::Conflict { log_id, hint: None }))
+        }
+        (AppendReply::HigherVote(vote), _) => Ok(Err(AppendError::HigherVote((*vote).into()))),
+        (AppendReply::Partial(_) | AppendReply::Conflict, _) => unexpected(reply),
+    }
+}
+
 impl RaftNetworkV2<Types> for PeerClient {
     type SnapshotData = Bytes;
 
@@ -116,7 +138,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<Types>> {
+    ) -> RpcResult<AppendResult<Types>> {
         let request = PeerRequest::Append {
             vote: (&rpc.vote).into(),
             prev: rpc.prev_log_id.as_ref().map(LogIdForm::from),
@@ -128,17 +150,8 @@ impl RaftNetworkV2<Types> for PeerClient {
         // network.
         let extra = if bytes == 0 { Duration::ZERO } else { REPLICATION_TIMEOUT };
         let limit = answer_timeout(&option) + extra + transfer_timeout(bytes);
-        match self.call(request, limit).await? {
-            PeerResponse::Append(reply) => Ok(match reply {
-                AppendReply::Success => AppendEntriesResponse::Success,
-                AppendReply::Partial(upto) => {
-                    AppendEntriesResponse::PartialSuccess(upto.map(LogId::from))
-                }
-                AppendReply::Conflict => AppendEntriesResponse::Conflict,
-                AppendReply::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into()),
-            }),
-            other => unexpected(&other),
-        }
+        let reply = self.call(request, limit).await?;
+        append_result(&reply, rpc.prev_log_id, rpc.last_log_id())
     }
 
     async fn vote(
@@ -217,7 +230,7 @@ impl PeerClient {
         let request = PeerRequest::Vote {
             vote: (&rpc.vote).into(),
             last: rpc.last_log_id.as_ref().map(LogIdForm::from),
-            transfer: rpc.leadership_transfer,
+            transfer: rpc.leadership_transfer_from.is_some(),
             pre,
         };
         match self.call(request, answer_timeout(&option)).await? {
@@ -248,20 +261,21 @@ async fn serve_consensus(raft: &Raft, request: PeerRequest) -> Result<PeerRespon
                 entries: entries?,
                 leader_commit: commit.map(LogId::from),
             };
-            let reply = raft.append_entries(rpc).await.map_err(text)?;
-            Ok(PeerResponse::Append(match reply {
-                AppendEntriesResponse::Success => AppendReply::Success,
-                AppendEntriesResponse::PartialSuccess(upto) => {
-                    AppendReply::Partial(upto.as_ref().map(LogIdForm::from))
-                }
-                AppendEntriesResponse::Conflict => AppendReply::Conflict,
-                AppendEntriesResponse::HigherVote(vote) => AppendReply::HigherVote((&vote).into()),
+            let last = rpc.last_log_id();
+            Ok(PeerResponse::Append(match raft.append_entries(rpc).await.map_err(text)? {
+                Ok(upto) if upto == last => AppendReply::Success,
+                Ok(upto) => AppendReply::Partial(upto.as_ref().map(LogIdForm::from)),
+                Err(AppendError::Conflict { log_id: _, hint: _ }) => AppendReply::Conflict,
+                Err(AppendError::HigherVote(vote)) => AppendReply::HigherVote((&vote).into()),
             }))
         }
         PeerRequest::Vote { vote, last, transfer, pre } => {
             let mut rpc = VoteRequest::new(vote.into(), last.map(LogId::from));
-            rpc.leadership_transfer = transfer;
-            let asked = if pre { raft.pre_vote(rpc).await } else { raft.vote(rpc).await };
+            if transfer {
+                let own = raft.with_raft_state(|state| *state.vote_ref()).await.map_err(text)?;
+                rpc.leadership_transfer_from = transferring_leader(own, &rpc.vote);
+            }
+            let asked = if pre { pre_vote(raft, rpc).await } else { raft.vote(rpc).await };
             let reply = asked.map_err(text)?;
             Ok(PeerResponse::Vote {
                 vote: (&reply.vote).into(),
@@ -293,6 +307,86 @@ async fn serve_consensus(raft: &Raft, request: PeerRequest) -> Result<PeerRespon
     }
 }
 
+async fn pre_vote(
+    raft: &Raft,
+    rpc: VoteRequest<Types>,
+) -> Result<VoteResponse<Types>, RaftError<Types>> {
+    let mut reply = raft.pre_vote(rpc.clone()).await?;
+    reply.vote_granted |= may_lead_again(&rpc, &reply);
+    Ok(reply)
+}
+
+/// Whether the candidate is the leader that this member follows, and has all its entries; `own` holds the member's vote and last entry.
+///
+/// A member keeps its leader's lease for a while, also after a restart. The Raft crate grants that leader's vote during the lease, but
+/// not its pre-vote, so after a restart of all members nobody could stand until the leases end (decision 0179).
+fn may_lead_again(candidate: &VoteRequest<Types>, own: &VoteResponse<Types>) -> bool {
+    let (asking, followed) = (candidate.vote.leader_id, own.vote.leader_id);
+    asking.node_id == followed.node_id
+        && asking.term > followed.term
+        && candidate.last_log_id >= own.last_log_id
+}
+
+/// The leader that has asked `candidate` to take over. The request does not name it, but it led in the term before the candidate's.
+/// A member whose `own` vote is for a leader of another term treats the request as an ordinary one.
+fn transferring_leader(own: Vote, candidate: &Vote) -> Option<Vote> {
+    let is_next_term = own.leader_id.term.checked_add(1) == Some(candidate.leader_id.term);
+    (own.committed && is_next_term).then_some(own)
+}
+
 fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn form(index: u64) -> LogIdForm {
+        LogIdForm { term: 3, node: 1, index }
+    }
+
+    /// What `reply` means for the entries 5 to 7.
+    fn result_of(reply: AppendReply) -> RpcResult<AppendResult<Types>> {
+        append_result(&PeerResponse::Append(reply), Some(form(4).into()), Some(form(7).into()))
+    }
+
+    #[test]
+    fn a_reply_acknowledges_only_entries_that_were_sent() {
+        assert_eq!(result_of(AppendReply::Success).unwrap(), Ok(Some(form(7).into())));
+        for upto in 4..=7 {
+            let result = result_of(AppendReply::Partial(Some(form(upto))));
+            assert_eq!(result.unwrap(), Ok(Some(form(upto).into())));
+        }
+        for upto in [None, Some(form(3)), Some(form(8))] {
+            assert!(result_of(AppendReply::Partial(upto)).is_err(), "{upto:?}");
+        }
+    }
+
+    #[test]
+    fn a_conflict_is_about_the_entry_before_those_that_were_sent() {
+        let conflict = AppendError::Conflict { log_id: form(4).into(), hint: None };
+        assert_eq!(result_of(AppendReply::Conflict).unwrap(), Err(conflict));
+        let from_the_start = PeerResponse::Append(AppendReply::Conflict);
+        assert!(append_result(&from_the_start, None, Some(form(7).into())).is_err());
+    }
+
+    #[test]
+    fn only_the_own_leader_with_all_entries_may_stand_during_its_lease() {
+        let own = VoteResponse::new(Vote::new_committed(3, 1), Some(form(7).into()), false);
+        let may = |term, node, last| {
+            may_lead_again(&VoteRequest::new(Vote::new(term, node), Some(form(last).into())), &own)
+        };
+        assert!(may(4, 1, 7) && may(4, 1, 8));
+        assert!(!may(4, 2, 7) && !may(3, 1, 7) && !may(4, 1, 6));
+    }
+
+    #[test]
+    fn only_the_leader_of_the_term_before_hands_over() {
+        let (leader, candidate) = (Vote::new_committed(3, 1), Vote::new(4, 2));
+        assert_eq!(transferring_leader(leader, &candidate), Some(leader));
+        for own in [Vote::new(3, 1), Vote::new_committed(2, 1), Vote::new_committed(4, 3)] {
+            assert_eq!(transferring_leader(own, &candidate), None, "{own}");
+        }
+    }
 }

@@ -16,10 +16,10 @@ openraft::declare_raft_types!(
 pub type LeaderId = openraft::impls::leader_id_adv::LeaderId<u64, u64>;
 pub type LogId = openraft::LogId<LeaderId>;
 pub type Vote = openraft::Vote<LeaderId>;
-pub type Payload = EntryPayload<Proposal, u64, MemberInfo>;
+pub type Payload = EntryPayload<Proposal, RaftMembership>;
 pub type LogEntry = openraft::Entry<LeaderId, Payload>;
 pub type RaftMembership = Membership<u64, MemberInfo>;
-pub type StoredRaftMembership = StoredMembership<LeaderId, u64, MemberInfo>;
+pub type StoredRaftMembership = StoredMembership<LeaderId, RaftMembership>;
 
 /// How the cluster names a member, and reaches it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,8 +7,8 @@ use crate::consensus::directory::replace_file;
 use crate::consensus::disk::StoreDisk;
 use crate::consensus::log::RaftLog;
 use crate::consensus::raft_types::{
-    LeaderId, LogEntry, LogId, LogIdForm, MemberInfo, StoredMembersForm, StoredRaftMembership,
-    Types,
+    LeaderId, LogEntry, LogId, LogIdForm, MemberInfo, RaftMembership, StoredMembersForm,
+    StoredRaftMembership, Types,
 };
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
@@ -25,8 +25,8 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-pub type SnapshotMeta = openraft::SnapshotMeta<LeaderId, u64, MemberInfo>;
-pub type RaftSnapshot = openraft::Snapshot<LeaderId, u64, MemberInfo, Bytes>;
+pub type SnapshotMeta = openraft::SnapshotMeta<LeaderId, RaftMembership>;
+pub type RaftSnapshot = openraft::Snapshot<LeaderId, RaftMembership, Bytes>;
 pub type Raft = openraft::Raft<Types, StateMachine>;
 
 /// Entries applied under one lock; readers get their turn in between.

@@ -13,6 +13,7 @@ use crate::transport::protocol::{
 };
 use crate::transport::silence::LastHeard;
 use parking_lot::Mutex;
+use replicated_state::codec::read_message;
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
@@ -278,7 +279,7 @@ impl ConnectionCore {
     async fn read(&self, mut reader: MessageReader<Box<dyn ByteStream>>) -> io::Result<()> {
         while let Some(message) = reader.message(MESSAGE_MAX, || self.last_heard.mark()).await? {
             self.last_heard.mark();
-            match postcard::from_bytes(&message).map_err(io::Error::other)? {
+            match read_message(&message)? {
                 ServerMessage::Response { id, response } => {
                     if let Some(call) = self.calls.lock().remove(&id) {
                         call.send(response).ok();
@@ -322,7 +323,7 @@ impl ConnectionCore {
             let is_wanted =
                 stage.compare_exchange(QUEUED, WRITTEN, Ordering::SeqCst, Ordering::SeqCst).is_ok();
             if is_wanted {
-                let bytes = postcard::to_stdvec(&message).map_err(io::Error::other)?;
+                let bytes = postcard::to_vec(&message).map_err(io::Error::other)?;
                 // An end that receives a long message is alive, too.
                 writer.message(bytes, || self.last_heard.mark()).await?;
             }

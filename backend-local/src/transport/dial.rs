@@ -10,6 +10,7 @@ use coord_api::{ClusterId, ErrorKind, connect_to_any_from_root_port};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use gluster_tls::Tls;
+use replicated_state::codec::read_message;
 use std::fmt;
 use std::io;
 use std::sync::Arc;
@@ -185,11 +186,11 @@ impl DialConfig {
         };
         let (mut reader, mut writer) = frames::split(stream);
         let hello = Hello { purpose, cluster: self.cluster.0, name: self.name.clone() };
-        writer.message(postcard::to_stdvec(&hello).map_err(io::Error::other)?, || ()).await?;
+        writer.message(postcard::to_vec(&hello).map_err(io::Error::other)?, || ()).await?;
         writer.flush().await?;
         let reply = reader.message(HELLO_MAX, || ()).await?;
         let reply = reply.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?;
-        match postcard::from_bytes(&reply).map_err(io::Error::other)? {
+        match read_message(&reply)? {
             HelloReply::Welcome => Ok((reader, writer)),
             HelloReply::OtherCluster => Err(DialError::OtherCluster),
             HelloReply::Successor(new) => {

@@ -18,6 +18,7 @@ use coord_api::is_root_port;
 use futures_util::future::join_all;
 use gluster_tls::Tls;
 use parking_lot::Mutex;
+use replicated_state::codec::read_message;
 use std::collections::{HashMap, HashSet};
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -301,14 +302,14 @@ impl ConnectionAcceptor {
         };
         let (mut reader, mut writer) = frames::split(stream);
         let hello = reader.message(HELLO_MAX, || ()).await?.ok_or(io::ErrorKind::UnexpectedEof)?;
-        let hello: Hello = postcard::from_bytes(&hello).map_err(io::Error::other)?;
+        let hello: Hello = read_message(&hello)?;
         let node = self.node.upgrade().ok_or(io::ErrorKind::NotConnected)?;
         let permit = self.connections.clone().try_acquire_owned();
         let reply = match &permit {
             Ok(_) => self.identity.admit(&node, &hello, &caller, from).await,
             Err(_) => HelloReply::Full,
         };
-        writer.message(postcard::to_stdvec(&reply).map_err(io::Error::other)?, || ()).await?;
+        writer.message(postcard::to_vec(&reply).map_err(io::Error::other)?, || ()).await?;
         writer.flush().await?;
         Ok(match permit {
             Ok(permit) if reply == HelloReply::Welcome => HandshakeResult::Admitted {

@@ -277,7 +277,7 @@ mod tests {
     use coord_api::Space;
 
     fn bytes<T: Serialize>(value: &T) -> Vec<u8> {
-        postcard::to_stdvec(value).unwrap()
+        postcard::to_vec(value).unwrap()
     }
 
     /// Every message cut at every byte is an error, never half of one.

@@ -19,6 +19,7 @@ use crate::transport::protocol::{
 use crate::transport::silence::LastHeard;
 use coord_api::{OpenOpts, Prefix, Revision, WatchOpts};
 use replicated_state::StoreHandle;
+use replicated_state::codec::read_message;
 use replicated_state::local_watch::{LocalWatch, weight};
 use std::collections::HashMap;
 use std::io;
@@ -89,7 +90,7 @@ async fn write(
                 message
             }
         };
-        let bytes = postcard::to_stdvec(&message).map_err(io::Error::other)?;
+        let bytes = postcard::to_vec(&message).map_err(io::Error::other)?;
         in_time(bytes.len(), writer.message(bytes, || ())).await?;
     }
 }
@@ -139,7 +140,7 @@ impl ServerConnection {
             let Some(message) = reader.message(limit, arriving).await? else { return Ok(()) };
             last_heard.mark();
             while self.tasks.try_join_next().is_some() {}
-            match postcard::from_bytes(&message).map_err(io::Error::other)? {
+            match read_message(&message)? {
                 ClientMessage::Call { id, request } => self.call(id, request, message.len()).await,
                 ClientMessage::Watch { id, watch } => self.watch(id, watch)?,
                 ClientMessage::Credit { id, batches } => {

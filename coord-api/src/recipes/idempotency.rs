@@ -220,7 +220,7 @@ impl IdempotencyRecords {
                         let entry = entry.ok_or(Error::unknown(ErrorKind::Corrupt))?;
                         slot.settle(Some(entry.version));
                         let own = entry.value == mark.as_bytes();
-                        return Ok(Some(entry).filter(|_| !own));
+                        return Ok((!own).then_some(entry));
                     }
                 }
                 Err(error) if error.retry() != crate::Retry::SameHandle => {

@@ -149,9 +149,9 @@ impl Player {
         let mut request = Dict::new();
         request.set_str("volname", name);
         request.set_int("count", pairs.len() as u32);
-        for (i, pair) in pairs.chunks_exact(2).enumerate() {
-            request.set_str(format!("key{}", i + 1), pair[0]);
-            request.set_str(format!("value{}", i + 1), pair[1]);
+        for (i, &[key, value]) in pairs.as_chunks().0.iter().enumerate() {
+            request.set_str(format!("key{}", i + 1), key);
+            request.set_str(format!("value{}", i + 1), value);
         }
         match SetVolume::parse(&request).and_then(|op| self.run(&op)) {
             Ok(_) => "volume set: success".into(),

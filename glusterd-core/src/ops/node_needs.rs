@@ -162,7 +162,7 @@ mod tests {
         let host = RealHost::new(Dirs::default());
         let paths = |names: &str| {
             let each = names.split(':').map(|name| folder.path().join(name).display().to_string());
-            Some(Vec::from_iter(each).join(":")).filter(|_| !names.is_empty())
+            (!names.is_empty()).then(|| Vec::from_iter(each).join(":"))
         };
         let check = async |files: [&str; 4], ciphers: Option<&str>, want: &str| {
             let [certificate, key, authorities, revoked] = files.map(paths);

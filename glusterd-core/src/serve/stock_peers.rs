@@ -261,7 +261,7 @@ mod tests {
             hello.set_uuid_text("peer-id", &node);
             let hello = MgmtHandshakeReq { hndsk: hello.encode() }.to_bytes();
             let (said, member) = handshake(&view, MgmtHandshakeProc::VERSIONS, &hello).unwrap();
-            assert_eq!(member, Some(NodeId(node)).filter(|_| op_ret == 0));
+            assert_eq!(member, (op_ret == 0).then_some(NodeId(node)));
             let said = Dict::decode(&MgmtHandshakeRsp::from_bytes(&said).unwrap().hndsk).unwrap();
             assert_eq!(said.int("minimum-operating-version"), Some(minimum));
             let asked = FriendReq { uuid: WideUuid(node), hostname: "h".into(), port: 0 };

@@ -8,7 +8,6 @@ use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::time::{Duration, Instant};
-use thirtyfour::extensions::cdp::ChromeDevTools;
 use thirtyfour::prelude::*;
 
 const LOOK: Duration = Duration::from_millis(50);
@@ -82,15 +81,15 @@ async fn start_brick(browser: &WebDriver) -> WebDriverResult<()> {
 
 /// Keeps pictures of a phone and a desk, light and dark, for people to look at. Nothing may be wider than the window.
 async fn take_pictures(browser: &WebDriver) -> WebDriverResult<()> {
-    let tools = ChromeDevTools::new(browser.handle.clone());
+    let tools = browser.cdp();
     let look = "scrollTo(0, 0); \
                 return [document.documentElement.scrollWidth, getComputedStyle(document.body).backgroundColor];";
     let mut backgrounds = BTreeSet::new();
     for (width, scheme) in [(360, "light"), (360, "dark"), (1280, "light"), (1280, "dark")] {
         let size = json!({"width": width, "height": 1400, "deviceScaleFactor": 1, "mobile": false});
-        tools.execute_cdp_with_params("Emulation.setDeviceMetricsOverride", size).await?;
+        tools.send_raw("Emulation.setDeviceMetricsOverride", size).await?;
         let media = json!({"features": [{"name": "prefers-color-scheme", "value": scheme}]});
-        tools.execute_cdp_with_params("Emulation.setEmulatedMedia", media).await?;
+        tools.send_raw("Emulation.setEmulatedMedia", media).await?;
         let (used, background): (u32, String) =
             browser.execute(look, Vec::new()).await?.convert()?;
         assert!(used <= width, "the page takes {used} of {width} pixels");

@@ -3,11 +3,13 @@
 //!
 //! It first waits for the others' reports (`peer_reports.rs`). The election begins with a pre-vote, which members
 //! refuse while they hear from a leader, so it does not replace a leader that works.
+//!
+//! A follower that starts renews the lease of its former leader. Until that ends only the former leader can be elected.
 
 use super::RaftNode;
 use coord_api::Health;
 use std::sync::Weak;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Before the first attempt: if there is a leader, its heartbeat may arrive by then.
 const FIRST_PAUSE: Duration = Duration::from_millis(30);
@@ -15,15 +17,23 @@ const FIRST_PAUSE: Duration = Duration::from_millis(30);
 const JITTER_MS: u64 = 60;
 /// The pause after the first attempt, doubled after each further one.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// After so many attempts an ordinary election comes as soon as the next one would.
+/// So many attempts come at growing pauses. One more follows when the lease has ended.
 const ATTEMPTS: u32 = 5;
 
 /// `random` spreads the attempts of several members.
 pub async fn run(node: Weak<RaftNode>, random: u64) {
-    let Some(voting) = node.upgrade().map(|node| node.voting.clone()) else { return };
+    let Some((voting, timing)) = node.upgrade().map(|node| (node.voting.clone(), node.timing))
+    else {
+        return;
+    };
+    let lease_end = Instant::now() + Duration::from_millis(timing.election_ms.1);
     voting.wait_for_reports().await;
-    for attempt in 0..ATTEMPTS {
-        let pause = if attempt == 0 { FIRST_PAUSE } else { RETRY_PAUSE * (1 << (attempt - 1)) };
+    for attempt in 0..=ATTEMPTS {
+        let pause = match attempt {
+            0 => FIRST_PAUSE,
+            ATTEMPTS => lease_end.saturating_duration_since(Instant::now()) + FIRST_PAUSE,
+            _ => RETRY_PAUSE * (1 << (attempt - 1)),
+        };
         // Other bits of the random number each time.
         let jitter = (random >> (8 * attempt)) % JITTER_MS;
         tokio::time::sleep(pause + Duration::from_millis(jitter)).await;

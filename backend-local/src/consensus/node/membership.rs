@@ -26,8 +26,8 @@ impl RaftNode {
     pub fn leadership(&self) -> LeadershipChanges {
         let mut metrics = self.raft.server_metrics();
         // A new receiver takes everything since the start for a change.
-        drop(metrics.borrow_and_update());
-        LeadershipChanges(metrics)
+        let seen = without_heartbeat(&metrics.borrow_and_update());
+        LeadershipChanges { metrics, seen }
     }
 
     pub fn members(&self) -> Vec<MemberStatus> {
@@ -149,7 +149,7 @@ impl RaftNode {
         }
         // Others may commit from here on. To take oneself for alone after that would give wrong reads.
         self.alone.store(false, Ordering::SeqCst);
-        self.raft.runtime_config().tick(true);
+        self.set_timers(true);
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         // One that asks again and again for a vote must not fill the log.
         while known.is_none()
@@ -192,7 +192,7 @@ impl RaftNode {
             members.nodes().map(|(id, _)| *id).collect::<Vec<u64>>()
         });
         if left.await.is_ok_and(|left| left == [me]) {
-            self.raft.runtime_config().tick(false);
+            self.set_timers(false);
             self.alone.store(true, Ordering::SeqCst);
         }
         Ok(())
@@ -278,12 +278,25 @@ impl RaftNode {
 }
 
 /// See [`RaftNode::leadership`].
-pub struct LeadershipChanges(WatchReceiverOf<Types, RaftServerMetrics<Types>>);
+pub struct LeadershipChanges {
+    metrics: WatchReceiverOf<Types, RaftServerMetrics<Types>>,
+    seen: RaftServerMetrics<Types>,
+}
 
 impl LeadershipChanges {
     pub async fn changed(&mut self) {
-        if self.0.changed().await.is_err() {
-            std::future::pending().await
+        while self.metrics.changed().await.is_ok() {
+            let now = without_heartbeat(&self.metrics.borrow_and_update());
+            if now != self.seen {
+                self.seen = now;
+                return;
+            }
         }
+        std::future::pending().await
     }
+}
+
+/// A follower's metrics hold the time of the leader's last message, which is no change of the leader or of the members.
+fn without_heartbeat(metrics: &RaftServerMetrics<Types>) -> RaftServerMetrics<Types> {
+    RaftServerMetrics { last_leader_contact: None, ..metrics.clone() }
 }

@@ -145,7 +145,7 @@ impl RaftNode {
         let members = network.members.clone();
         let raft = Raft::new(identity.node, raft_config, network, log, machine)
             .await
-            .map_err(|fatal| fatal_error(&fatal))?;
+            .map_err(|error| Error::none(ErrorKind::Unavailable).because(error))?;
         members.get_or_init(|| raft.server_metrics());
         if is_new && !config.join {
             let own = MemberInfo { name: config.name.clone(), address: config.address.clone() };
@@ -204,7 +204,7 @@ impl RaftNode {
         let is_alone = self.is_alone();
         // A sole voter sends heartbeats only if others follow it.
         if !is_sole_voter || (is_alone && is_followed) {
-            self.raft.runtime_config().tick(true);
+            self.set_timers(true);
         }
         if !is_sole_voter {
             self.mark_without_quorum();
@@ -218,7 +218,8 @@ impl RaftNode {
         self.spawn(health::watch_for_quorum(Arc::downgrade(&self), self.health.subscribe()));
         self.spawn(one_way::watch_leader(Arc::downgrade(&self), self.health.subscribe()));
         self.spawn(one_way::watch_silence(Arc::downgrade(&self), self.leadership()));
-        let node = Arc::downgrade(&self);
+        let (node, changes) = (Arc::downgrade(&self), self.leadership());
+        self.spawn(single_voter::lead_when_left_alone(node.clone(), changes, !is_sole_voter));
         self.spawn(expiry::run(node.clone(), self.stopping.clone()));
         if is_alone {
             self.end_orphaned_sessions().await;
@@ -230,6 +231,12 @@ impl RaftNode {
             });
         }
         Ok(())
+    }
+
+    /// Switches the Raft core's timers of heartbeats and of elections on or off.
+    fn set_timers(&self, are_on: bool) {
+        self.raft.runtime_config().tick(are_on);
+        self.raft.runtime_config().elect(are_on);
     }
 
     /// Ends the sessions that were held in this process before its restart.

@@ -1,9 +1,11 @@
 //! The only voter of its store: it elects itself, after it has made sure that its followers have no newer data.
 
+use super::membership::LeadershipChanges;
 use super::{RaftNode, fatal_error};
 use crate::consensus::peer_protocol::{PeerRequest, PeerResponse, TrafficClass};
 use crate::consensus::raft_types::MemberInfo;
 use coord_api::{Error, ErrorKind, Result};
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{ReadPolicy, ServerState};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -66,6 +68,13 @@ impl RaftNode {
         }
     }
 
+    fn is_sole_voter_by_commit(&self) -> bool {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.membership_config == metrics.committed_membership_config
+            && metrics.membership_config.voter_ids().eq([self.identity.node])
+    }
+
     #[cfg(test)]
     pub fn forget_boot(&self) {
         self.voting.forget_boot();
@@ -109,10 +118,30 @@ async fn lead_later(node: Weak<RaftNode>, followers: Vec<(u64, MemberInfo)>) {
         }
         match node.lead_now().await {
             Ok(()) => {
-                node.raft.runtime_config().tick(true);
+                node.set_timers(true);
                 return node.mark_healthy();
             }
             Err(error) => tracing::warn!(%error, "the only master of the store"),
+        }
+    }
+}
+
+/// A follower that becomes the only voter takes the lead. Else a member without a vote would go on leading, and the store would pause
+/// when that one stops. A member that starts as the only voter is left to [`RaftNode::lead_alone`].
+pub async fn lead_when_left_alone(
+    node: Weak<RaftNode>,
+    mut changes: LeadershipChanges,
+    mut has_had_others: bool,
+) {
+    loop {
+        changes.changed().await;
+        let Some(node) = node.upgrade().filter(|node| !node.is_stopping()) else { return };
+        has_had_others |= node.raft.voter_ids().any(|id| id != node.identity.node);
+        if has_had_others && node.is_sole_voter_by_commit() && !node.voting.is_copied() {
+            has_had_others = false;
+            if !node.leads() && node.raft.trigger().elect(false).await.is_err() {
+                return;
+            }
         }
     }
 }
