@@ -428,10 +428,8 @@ fn the_map_shows_the_code_as_it_is() {
         "the modules table lists the modules in order"
     );
     let library = read("glusterd-core/src/lib.rs");
-    let declared: BTreeSet<&str> = library
-        .lines()
-        .filter_map(|line| line.strip_prefix("pub mod ")?.strip_suffix(';'))
-        .collect();
+    let declared: BTreeSet<&str> =
+        library.lines().filter_map(|line| line.strip_circumfix("pub mod ", ';')).collect();
     assert_eq!(
         declared,
         modules.iter().map(String::as_str).collect(),

@@ -81,10 +81,7 @@ pub fn format(stamp: &str, record: &LogRecord<'_>, with_msgid: bool) -> String {
 
 /// Cuts a text between two characters, to at most `bytes_max` bytes.
 pub fn shorten(text: &mut String, bytes_max: usize) {
-    if text.len() > bytes_max {
-        let end = (0..=bytes_max).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
-        text.truncate(end);
-    }
+    text.truncate(text.floor_char_boundary(bytes_max));
 }
 
 #[cfg(test)]

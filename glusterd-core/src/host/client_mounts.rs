@@ -71,7 +71,7 @@ fn mount_of(process: &Process) -> Option<(ClientMount, u16)> {
 }
 
 fn daemon_of(files: &[String], port: u16, sockets: &[TcpSocket]) -> Option<IpAddr> {
-    let inode = |file: &String| file.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok();
+    let inode = |file: &String| file.strip_circumfix("socket:[", ']')?.parse().ok();
     let held: Vec<u64> = files.iter().filter_map(inode).collect();
     let is_it = |socket: &&TcpSocket| {
         socket.is_established && socket.remote.port() == port && held.contains(&socket.inode)

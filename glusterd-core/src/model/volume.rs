@@ -329,7 +329,7 @@ impl Volume {
     /// Whether files are moved with `cluster.lookup-optimize` off, which from then on has no effect in the folders that are there (decision
     /// 0146). Setting it counts only where there is one rebalance process.
     pub fn suspends_lookup_optimize(&self) -> bool {
-        let is_on_one_node = self.bricks.windows(2).all(|pair| pair[0].node == pair[1].node);
+        let is_on_one_node = self.bricks.array_windows().all(|[one, next]| one.node == next.node);
         let is_asked_for = is_on_one_node && self.options.is_on("cluster.lookup-optimize");
         !is_asked_for && !self.options.is_on(OPTIMIZE_IN_REBALANCE)
     }

@@ -11,7 +11,7 @@ pub fn export_file(volume: &str) -> String {
 /// The volume whose export a line of `ganesha.conf` includes.
 fn included(line: &str) -> Option<&str> {
     let path = line.trim().strip_prefix("%include")?.trim().trim_matches('"');
-    path.rsplit('/').next()?.strip_prefix("export.")?.strip_suffix(".conf")
+    path.rsplit('/').next()?.strip_circumfix("export.", ".conf")
 }
 
 /// Whether `conf` includes the export of `volume`.
@@ -43,7 +43,7 @@ pub fn without_export(conf: &str, volume: &str) -> String {
 pub fn export_id(shown: &str, volume: &str) -> Option<u16> {
     let lines = shown.lines().map(str::trim);
     lines.clone().zip(lines.skip(1)).find_map(|(id, path)| {
-        let path = path.strip_prefix("string \"/")?.strip_suffix('"')?;
+        let path = path.strip_circumfix("string \"/", '"')?;
         let id = id.strip_prefix("uint16 ")?.parse().ok()?;
         (path.split('/').next() == Some(volume)).then_some(id)
     })

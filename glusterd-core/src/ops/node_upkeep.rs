@@ -162,8 +162,7 @@ impl LocalNode {
     /// 0 where the kernel does not say.
     async fn memory_bytes(&self) -> u64 {
         let text = self.host.text_of("/proc/meminfo", 1 << 16).await;
-        let total =
-            text.lines().find_map(|line| line.strip_prefix("MemTotal:")?.strip_suffix("kB"));
+        let total = text.lines().find_map(|line| line.strip_circumfix("MemTotal:", "kB"));
         total.and_then(|kib| kib.trim().parse::<u64>().ok()).map_or(0, |kib| kib << 10)
     }
 

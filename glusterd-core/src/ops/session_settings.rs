@@ -74,7 +74,7 @@ pub fn check_setting(conf: &str, name: &str, value: Option<&str>) -> SettingChec
 /// `-` and `_` are the same in names.
 fn section<'c>(conf: &'c str, name: &str) -> Option<HashMap<&'c str, &'c str>> {
     let plain = |name: &str| name.replace('_', "-");
-    let head = |line: &str| line.trim().strip_prefix('[')?.strip_suffix(']').map(plain);
+    let head = |line: &str| line.trim().strip_circumfix('[', ']').map(plain);
     let name = plain(name);
     let is_meta = ["vars", "--meta--"].contains(&name.as_str());
     let mut lines = conf.lines().skip_while(|line| head(line).as_ref() != Some(&name));

@@ -78,7 +78,7 @@ const CONVERSIONS: &[(&str, &str, Conversion)] = &[
 pub fn check_conversion(kind: &str, option: &str, value: &str) -> Result<(), String> {
     let row = CONVERSIONS.iter().find(|row| (row.0, row.1) == (kind, option));
     // The reader of volfiles takes the quotes off.
-    let value = value.strip_prefix('"').and_then(|it| it.strip_suffix('"')).unwrap_or(value);
+    let value = value.strip_circumfix('"', '"').unwrap_or(value);
     match row {
         Some((.., conversion)) if !conversion.takes(value) => Err(conversion.expected()),
         _ => Ok(()),

@@ -64,7 +64,7 @@ fn readable(key: &str, value: &str) -> Result<(), String> {
 
 /// Whether it is one line in `"`, in which `\` takes the next character as it is. So a regular expression gets into a volfile.
 fn is_quoted(value: &str) -> bool {
-    let Some(inner) = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) else {
+    let Some(inner) = value.strip_circumfix('"', '"') else {
         return false;
     };
     let mut chars = inner.chars();

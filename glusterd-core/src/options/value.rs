@@ -123,10 +123,7 @@ fn is_priority_list(text: &str) -> bool {
 
 /// At most `max` bytes, at a character's edge.
 fn cut(mut text: String, max: usize) -> String {
-    if text.len() > max {
-        let end = (0..=max).rev().find(|&at| text.is_char_boundary(at)).unwrap_or(0);
-        text.truncate(end);
-    }
+    text.truncate(text.floor_char_boundary(max));
     text
 }
 

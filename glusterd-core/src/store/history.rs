@@ -110,8 +110,7 @@ impl HistoryEntry {
             return bytes;
         }
         let mut command = self.author.command.clone();
-        let end = (0..=ENTRY_BYTES_MAX / 8).rev().find(|at| command.is_char_boundary(*at));
-        command.truncate(end.unwrap_or(0));
+        command.truncate(command.floor_char_boundary(ENTRY_BYTES_MAX / 8));
         let author = ChangeAuthor { command, ..self.author.clone() };
         // That a volume was deleted has to stay known, or an earlier change of it could be undone in its namesake.
         let deletions = self.differences.iter().filter(|it| it.is_deletion()).take(DELETIONS_MAX);

@@ -163,8 +163,7 @@ impl World {
         let (me, op_version) = parse::glusterd_info(&store["glusterd.info"]).unwrap();
         let mut volumes = BTreeMap::new();
         for (path, info) in &store {
-            let Some(name) = path.strip_prefix("vols/").and_then(|p| p.strip_suffix("/info"))
-            else {
+            let Some(name) = path.strip_circumfix("vols/", "/info") else {
                 continue;
             };
             let name = VolumeName::parse(name).unwrap();

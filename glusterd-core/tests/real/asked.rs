@@ -6,9 +6,8 @@ use super::field::{Backend, Field, Plan, SETTLE};
 fn shown(field: &Field, node: usize, volume: &str) -> Vec<String> {
     let xml = field.must(node, &format!("volume status {volume} --xml"));
     assert!(xml.trim_end().ends_with("</cliOutput>"), "{xml}");
-    let host = |line: &str| {
-        line.trim().strip_prefix("<hostname>")?.strip_suffix("</hostname>").map(str::to_owned)
-    };
+    let host =
+        |line: &str| line.trim().strip_circumfix("<hostname>", "</hostname>").map(str::to_owned);
     xml.lines().filter_map(host).filter(|host| host.starts_with("node")).collect()
 }
 

@@ -131,8 +131,7 @@ fn description(dict: &Dict) -> Option<String> {
         return Some(text.to_owned());
     }
     let mut text = utf8_or_latin1(dict.bytes("description")?.split(|byte| *byte == 0).next()?);
-    let end = (0..=DESCRIPTION_BYTES_MAX).rfind(|at| text.is_char_boundary(*at));
-    text.truncate(end.unwrap_or(0));
+    text.truncate(text.floor_char_boundary(DESCRIPTION_BYTES_MAX));
     Some(text)
 }
 

@@ -113,7 +113,7 @@ pub async fn resolve(
 
 /// `glfsheal` lists ids in angle brackets, and takes them without.
 fn file_argument(file: String) -> Result<String, Problem> {
-    let id = file.strip_prefix("<gfid:").and_then(|rest| rest.strip_suffix('>'));
+    let id = file.strip_circumfix("<gfid:", '>');
     if let Some(id) = id.and_then(|id| Uuid::try_parse(id).ok()) {
         return Ok(format!("gfid:{id}"));
     }
