@@ -582,7 +582,7 @@ async fn a_leader_that_was_set_back_gets_its_way_by_no_snapshot_and_no_election(
     assert_refused(&follower.serve(snapshot).await, OTHER_HISTORY);
     let other = cluster.nodes[rest[1]].identity.node;
     for (node, is_granted) in [(vote.node, false), (other, true)] {
-        let vote = VoteForm { term: vote.term + 100, node, committed: false };
+        let vote = VoteForm { term: vote.term + 1, node, committed: false };
         let asked = PeerRequest::Vote { vote, last: Some(id), transfer: true, pre: false };
         let reply = follower.serve(asked).await;
         assert!(

@@ -20,6 +20,8 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a removed leader waits for the outcome of a change: nobody may be left to tell it.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a leader that has given up its vote waits for the only voter to take over.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl RaftNode {
     /// Signals changes of the leader and of the members from now on; does not keep the member running.
@@ -211,7 +213,23 @@ impl RaftNode {
     /// # Errors
     /// `Unavailable` if the voters that would be left have no majority within reach.
     pub async fn retire(&self, id: u64) -> Result<()> {
-        self.change_voters(None, &BTreeSet::from([id]), true).await
+        self.change_voters(None, &BTreeSet::from([id]), true).await?;
+        if id == self.identity.node {
+            let _ = tokio::time::timeout(HANDOVER_TIMEOUT, self.sole_voter_takes_over()).await;
+        }
+        Ok(())
+    }
+
+    /// A voter that is left alone stands for election at once. A write that this member took until then would have an unknown outcome.
+    async fn sole_voter_takes_over(&self) {
+        // From the core itself: its metrics may lag behind.
+        let voters =
+            self.raft.with_raft_state(|it| it.membership_state.effective().voter_ids().count());
+        let is_one_left = voters.await.is_ok_and(|voters| voters == 1);
+        let mut changes = self.leadership();
+        while is_one_left && self.leads() {
+            changes.changed().await;
+        }
     }
 
     /// Removes those of these members that are left without a vote.

@@ -1,30 +1,11 @@
 //! Rows of figures as text.
 
-use prometheus_client::encoding::{
-    DescriptorEncoder, EncodeGaugeValue, EncodeLabelValue, LabelValueEncoder,
-};
+use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue};
 use prometheus_client::metrics::MetricType;
-use std::fmt::{Result, Write};
+use std::fmt::Result;
 
 /// A figure's name, its help text, and how it is read.
 pub type FigureOf<T, V = u64> = (&'static str, &'static str, fn(&T) -> V);
-
-/// A label's value. The crate writes texts as they are, and a path may have a quote in it.
-pub struct Label<'a>(pub &'a str);
-
-impl EncodeLabelValue for Label<'_> {
-    fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> Result {
-        if !self.0.contains(['\\', '"', '\n']) {
-            return encoder.write_str(self.0);
-        }
-        self.0.chars().try_for_each(|sign| match sign {
-            '\\' => encoder.write_str("\\\\"),
-            '"' => encoder.write_str("\\\""),
-            '\n' => encoder.write_str("\\n"),
-            sign => encoder.write_char(sign),
-        })
-    }
-}
 
 /// A figure with a row for each set of labels.
 pub fn gauge<const N: usize, V: EncodeGaugeValue>(
@@ -37,7 +18,7 @@ pub fn gauge<const N: usize, V: EncodeGaugeValue>(
     let mut figure = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
     for (values, value) in rows {
         let mut values = values.iter();
-        let pairs = labels.map(|label| (label, Label(values.next().map_or("", AsRef::as_ref))));
+        let pairs = labels.map(|label| (label, values.next().map_or("", AsRef::as_ref)));
         figure.encode_family(&pairs)?.encode_gauge(&value)?;
     }
     Ok(())
