@@ -125,6 +125,10 @@ mod tests {
                         "{name}: {part}"
                     );
                 }
+                for (status, response) in call["responses"].as_object().unwrap() {
+                    let description = response["description"].as_str();
+                    assert!(description.is_some_and(|it| !it.is_empty()), "{name}: {status}");
+                }
                 let needs_token = call["security"] == serde_json::json!([{"token": []}]);
                 assert_eq!(needs_token, method != "get" || OF_FILES.contains(&&*name), "{name}");
             }

@@ -34,7 +34,7 @@ pub struct ScrubReport {
 /// What the scrubbers have found, as 'gluster volume bitrot ... scrub status'
 #[utoipa::path(get, path = "/volumes/{name}/bitrot", tag = "bitrot", operation_id = "scrub_status",
     params(("name" = String, Path)), security(("token" = [])),
-    responses((status = 200, body = Vec<ScrubReport>), Problems))]
+    responses((status = 200, body = Vec<ScrubReport>, description = "The report of each scrubber"), Problems))]
 pub async fn status(_: WithToken, read: VolumeToRead) -> JsonResult<Vec<ScrubReport>> {
     let reply = read.pool.look(&given(&read.volume.name, form::STATUS, "scrub status")).await?;
     let report = |node: usize| {

@@ -19,7 +19,7 @@ const HEAL_COUNT: u32 = 8;
 /// The bricks of a started volume, as their nodes see them
 #[utoipa::path(get, path = "/volumes/{name}/status", tag = "bricks", operation_id = "brick_status",
     params(("name" = String, Path)),
-    responses((status = 200, body = Vec<BrickState>), Problems))]
+    responses((status = 200, body = Vec<BrickState>, description = "The state of each brick"), Problems))]
 pub async fn status(read: VolumeToRead) -> JsonResult<Vec<BrickState>> {
     let volume = &read.volume;
     let given = GivenCommand::on_volume(CliProc::STATUS_VOLUME, "status", &volume.name, "detail");
@@ -43,7 +43,7 @@ pub async fn status(read: VolumeToRead) -> JsonResult<Vec<BrickState>> {
 /// Space and files to heal of its bricks over the last hours, as far as their daemons have run
 #[utoipa::path(get, path = "/volumes/{name}/trend", tag = "bricks", operation_id = "brick_trend",
     params(("name" = String, Path)),
-    responses((status = 200, body = Vec<BrickTrend>), Problems))]
+    responses((status = 200, body = Vec<BrickTrend>, description = "The samples of each brick"), Problems))]
 pub async fn trend(read: VolumeToRead) -> JsonResult<Vec<BrickTrend>> {
     read.look_json(&VOLUME_TREND, format!("volume trend {}", read.volume.name), TREND).await
 }
@@ -60,7 +60,7 @@ pub struct HealBacklog {
 /// How many files of a replicated volume wait to be healed, as 'gluster volume heal ... statistics heal-count'
 #[utoipa::path(get, path = "/volumes/{name}/heal", tag = "bricks", operation_id = "heal_backlog",
     params(("name" = String, Path)),
-    responses((status = 200, body = Vec<HealBacklog>), Problems))]
+    responses((status = 200, body = Vec<HealBacklog>, description = "The count of each brick"), Problems))]
 pub async fn backlog(read: VolumeToRead) -> JsonResult<Vec<HealBacklog>> {
     let (volume, words) = (&read.volume, "statistics heal-count");
     let given = GivenCommand::on_volume(CliProc::HEAL_VOLUME, "heal", &volume.name, words);

@@ -34,7 +34,7 @@ pub struct BrickConnection {
 /// Who is connected to which brick, as 'gluster volume status ... clients'
 #[utoipa::path(get, path = "/volumes/{name}/clients", tag = "diagnostics", operation_id = "list_clients",
     params(("name" = String, Path)),
-    responses((status = 200, body = Vec<BrickConnection>), Problems))]
+    responses((status = 200, body = Vec<BrickConnection>, description = "The connections of all bricks"), Problems))]
 pub async fn clients(read: VolumeToRead) -> JsonResult<Vec<BrickConnection>> {
     let reply = status(&read, "clients", flag::CLIENTS).await?;
     let mut found = Vec::new();
@@ -83,7 +83,7 @@ pub struct BrickInternals {
 /// Inner tables of the bricks, as 'gluster volume status ... mem', 'inode', 'fd' and 'callpool'
 #[utoipa::path(get, path = "/volumes/{name}/internals", tag = "diagnostics", operation_id = "brick_internals",
     params(("name" = String, Path), TableQuery), security(("token" = [])),
-    responses((status = 200, body = Vec<BrickInternals>), Problems))]
+    responses((status = 200, body = Vec<BrickInternals>, description = "The table of each brick"), Problems))]
 pub async fn internals(
     _: WithToken,
     QueryPart(TableQuery { table }): QueryPart<TableQuery>,
@@ -161,7 +161,7 @@ pub struct LocksToClear {
 /// Clear locks on a file, as 'gluster volume clear-locks'; the answer has what each brick says
 #[utoipa::path(post, path = "/volumes/{name}/clear-locks", tag = "diagnostics", operation_id = "clear_locks",
     params(("name" = String, Path), IfMatch), request_body = LocksToClear,
-    responses((status = 200, body = Vec<String>), Problems))]
+    responses((status = 200, body = Vec<String>, description = "What each brick says"), Problems))]
 pub async fn clear_locks(
     volume: VolumeToChange,
     Body(LocksToClear { path, state, kind, only }): Body<LocksToClear>,

@@ -37,11 +37,6 @@ pub fn finished(document: &utoipa::openapi::OpenApi) -> Value {
         if method != "get" {
             call["security"] = json!([{"token": []}]);
         }
-        // OpenAPI 3.1 requires a description of each response, and the crate leaves out an empty one.
-        let responses = call["responses"].as_object_mut().into_iter().flat_map(Map::values_mut);
-        for response in responses.filter_map(Value::as_object_mut) {
-            response.entry("description").or_insert_with(|| json!(""));
-        }
         if let Some(events) = call.pointer_mut("/responses/200/content/text~1event-stream") {
             events["schema"] = event(events["schema"].take());
         }

@@ -43,7 +43,7 @@ pub struct FilesToHeal {
 /// The files that wait to be healed, as 'gluster volume heal ... info'
 #[utoipa::path(get, path = "/volumes/{name}/heal/files", tag = "bricks", operation_id = "files_to_heal",
     params(("name" = String, Path), HealFilesQuery), security(("token" = [])),
-    responses((status = 200, body = Vec<FilesToHeal>), Problems))]
+    responses((status = 200, body = Vec<FilesToHeal>, description = "The files, brick by brick"), Problems))]
 pub async fn list(
     _: WithToken,
     QueryPart(query): QueryPart<HealFilesQuery>,

@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 
 /// The members, the node that answers first
 #[utoipa::path(get, path = "/nodes", tag = "nodes", operation_id = "list_nodes",
-    responses((status = 200, body = Vec<NodeInfoRow>), Problems))]
+    responses((status = 200, body = Vec<NodeInfoRow>, description = "The members"), Problems))]
 pub async fn list(State(context): State<HttpContext>) -> Json<Vec<NodeInfoRow>> {
     Json(nodes(&context.store.view()))
 }
@@ -30,7 +30,7 @@ pub struct NewNode {
 
 /// Take a node into the pool, as 'gluster peer probe'
 #[utoipa::path(post, path = "/nodes", tag = "nodes", operation_id = "add_node", request_body = NewNode,
-    responses((status = 200, body = Vec<NodeInfoRow>), Problems))]
+    responses((status = 200, body = Vec<NodeInfoRow>, description = "The members, with the new one"), Problems))]
 pub async fn probe(pool: PoolToChange, Body(new): Body<NewNode>) -> JsonResult<Vec<NodeInfoRow>> {
     pool.give(&GivenCommand::probing(&new.host)).await?;
     Ok(Json(nodes(&pool.context.store.view())))
@@ -47,7 +47,7 @@ pub struct OtherName {
 /// Give a node another name, in the pool and in its bricks, while clients write
 #[utoipa::path(post, path = "/nodes/{name}/rename", tag = "nodes", operation_id = "rename_node",
     params(("name" = String, Path)), request_body = OtherName,
-    responses((status = 200, body = Vec<NodeInfoRow>), Problems))]
+    responses((status = 200, body = Vec<NodeInfoRow>, description = "The members, with the new name"), Problems))]
 pub async fn rename(
     pool: PoolToChange,
     Part(name): Part<String>,
@@ -76,7 +76,7 @@ pub struct NodeExchange {
 /// are empty. It does not matter which node is asked, or whether a request was lost.
 #[utoipa::path(post, path = "/nodes/{name}/replace", tag = "nodes", operation_id = "replace_node",
     params(("name" = String, Path), ReplaceFlags), request_body = OtherName,
-    responses((status = 200, body = NodeExchange), Problems))]
+    responses((status = 200, body = NodeExchange, description = "What this step has done, and what is left"), Problems))]
 pub async fn replace(
     pool: PoolToChange,
     Part(old): Part<String>,
@@ -99,7 +99,7 @@ pub async fn replace(
 /// Take a node without bricks out of the pool, as 'gluster peer detach'; with force also if it does not answer
 #[utoipa::path(delete, path = "/nodes/{name}", tag = "nodes", operation_id = "remove_node",
     params(("name" = String, Path), HowToChange),
-    responses((status = 200, body = Vec<NodeInfoRow>), Problems))]
+    responses((status = 200, body = Vec<NodeInfoRow>, description = "The members that stay"), Problems))]
 pub async fn detach(
     pool: PoolToChange,
     Part(name): Part<String>,

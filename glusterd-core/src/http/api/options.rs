@@ -31,7 +31,7 @@ pub struct OptionValue {
 /// Every option with the value that it has, as 'gluster volume get'; 'all' is what volumes have in common
 #[utoipa::path(get, path = "/volumes/{name}/options", tag = "volumes", operation_id = "get_options",
     params(("name" = String, Path)),
-    responses((status = 200, body = Vec<OptionValue>), Problems))]
+    responses((status = 200, body = Vec<OptionValue>, description = "The options"), Problems))]
 pub async fn list(pool: PoolToRead, Named(name): Named) -> JsonResult<Vec<OptionValue>> {
     let set = match name.as_str() {
         ALL => pool.context.store.view().global.options.clone(),

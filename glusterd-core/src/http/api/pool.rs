@@ -18,7 +18,7 @@ use utoipa::{IntoParams, ToSchema};
 
 /// What is wrong in the pool, and what to do
 #[utoipa::path(get, path = "/health", tag = "pool", operation_id = "pool_health",
-    responses((status = 200, body = PoolHealth), Problems))]
+    responses((status = 200, body = PoolHealth, description = "The findings"), Problems))]
 pub async fn health(State(context): State<HttpContext>) -> Json<PoolHealth> {
     Json(context.pool_health())
 }
@@ -43,7 +43,7 @@ pub struct WhichHistory {
 ///
 /// Without a token a command ends before the first path in it.
 #[utoipa::path(get, path = "/history", tag = "pool", operation_id = "list_history", params(WhichHistory),
-    responses((status = 200, body = Vec<HistoryEntry>), Problems))]
+    responses((status = 200, body = Vec<HistoryEntry>, description = "The entries of the history"), Problems))]
 pub async fn history(
     pool: PoolToRead,
     QueryPart(asked): QueryPart<WhichHistory>,
@@ -75,7 +75,7 @@ fn cut_at_path(command: &mut String) {
 /// Take a change back; refused where bricks or files would be lost
 #[utoipa::path(post, path = "/history/{revision}/undo", tag = "pool", operation_id = "undo_change",
     params(("revision" = u64, Path, maximum = 9007199254740991i64, description = "As the history shows it"), Confirmation),
-    responses((status = 200, body = Undone), Problems))]
+    responses((status = 200, body = Undone, description = "The commands that take the change back"), Problems))]
 pub async fn undo(
     pool: PoolToChange,
     Part(revision): Part<u64>,
@@ -104,7 +104,7 @@ pub struct Coordination {
 
 /// The service that keeps the configuration, as this node sees it
 #[utoipa::path(get, path = "/coordination", tag = "pool", operation_id = "coordination",
-    responses((status = 200, body = Coordination), Problems))]
+    responses((status = 200, body = Coordination, description = "The state of the service"), Problems))]
 pub async fn coordination(State(context): State<HttpContext>) -> Json<Coordination> {
     let members = context.store.coordinator().info().members.into_iter();
     let servers = members.map(|member| CoordinationServer {

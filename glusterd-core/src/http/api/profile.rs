@@ -90,7 +90,7 @@ pub struct OperationProfile {
 /// The counters of all running bricks, as 'gluster volume profile ... info cumulative'
 #[utoipa::path(get, path = "/volumes/{name}/profile", tag = "diagnostics", operation_id = "show_profile",
     params(("name" = String, Path)),
-    responses((status = 200, body = Vec<BrickProfile>), Problems))]
+    responses((status = 200, body = Vec<BrickProfile>, description = "The counters of each brick"), Problems))]
 pub async fn show(read: VolumeToRead) -> JsonResult<Vec<BrickProfile>> {
     let numbers = [("op", INFO), ("info-op", CUMULATIVE), ("peek", 1)];
     let reply =
@@ -147,7 +147,7 @@ pub struct TopFile {
 /// The hundred most used files of each running brick, as 'gluster volume top'
 #[utoipa::path(get, path = "/volumes/{name}/top", tag = "diagnostics", operation_id = "top_files",
     params(("name" = String, Path), TopQuery), security(("token" = [])),
-    responses((status = 200, body = Vec<TopFile>), Problems))]
+    responses((status = 200, body = Vec<TopFile>, description = "The files of all bricks"), Problems))]
 pub async fn top(
     _: WithToken,
     QueryPart(TopQuery { by }): QueryPart<TopQuery>,

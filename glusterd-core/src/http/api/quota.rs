@@ -46,7 +46,7 @@ pub async fn switch(
 /// All limits and their use, as 'gluster volume quota ... list' and 'list-objects'
 #[utoipa::path(get, path = "/volumes/{name}/quota/limits", tag = "quota", operation_id = "list_quota_limits",
     params(("name" = String, Path)), security(("token" = [])),
-    responses((status = 200, body = Vec<QuotaUsage>), Problems))]
+    responses((status = 200, body = Vec<QuotaUsage>, description = "The limits"), Problems))]
 pub async fn list(_: WithToken, read: VolumeToRead) -> JsonResult<Vec<QuotaUsage>> {
     let name = read.volume.name.as_str();
     let given =

@@ -49,7 +49,7 @@ async fn change(
 
 /// Have all nodes make their ssh keys, as 'gluster system:: execute gsec_create'; the answer has the public ones
 #[utoipa::path(post, path = "/replication-keys", tag = "replication", operation_id = "create_replication_keys",
-    responses((status = 200, body = Vec<String>), Problems))]
+    responses((status = 200, body = Vec<String>, description = "The public keys"), Problems))]
 pub async fn keys(pool: PoolToChange) -> JsonResult<Vec<String>> {
     let words = "system:: execute gsec_create".to_owned();
     let reply = pool.give(&GivenCommand::own(&REPLICATION_KEYS, words, &[])).await?;
@@ -59,7 +59,7 @@ pub async fn keys(pool: PoolToChange) -> JsonResult<Vec<String>> {
 /// The sessions of a volume
 #[utoipa::path(get, path = "/volumes/{name}/replication", tag = "replication", operation_id = "list_sessions",
     params(("name" = String, Path)),
-    responses((status = 200, body = Vec<ShownSession>), Problems))]
+    responses((status = 200, body = Vec<ShownSession>, description = "The sessions"), Problems))]
 pub async fn list(read: VolumeToRead) -> Json<Vec<ShownSession>> {
     sessions(&read.volume)
 }
@@ -67,7 +67,7 @@ pub async fn list(read: VolumeToRead) -> Json<Vec<ShownSession>> {
 /// How far each brick has been replicated, as 'status detail'
 #[utoipa::path(get, path = "/volumes/{name}/replication/workers", tag = "replication", operation_id = "list_workers",
     params(("name" = String, Path)),
-    responses((status = 200, body = Vec<ShownWorker>), Problems))]
+    responses((status = 200, body = Vec<ShownWorker>, description = "The workers of all sessions"), Problems))]
 pub async fn workers(read: VolumeToRead) -> JsonResult<Vec<ShownWorker>> {
     let words = format!("volume geo-replication {} status detail", read.volume.name);
     read.look_json(&REPLICATION_WORKERS, words, OUTPUT).await
@@ -109,7 +109,7 @@ pub struct SessionSwitch {
 /// Create, start, stop, pause, resume or delete a session
 #[utoipa::path(post, path = "/volumes/{name}/replication", tag = "replication", operation_id = "switch_session",
     params(("name" = String, Path), IfMatch), request_body = SessionSwitch,
-    responses((status = 200, body = Vec<ShownSession>), Problems))]
+    responses((status = 200, body = Vec<ShownSession>, description = "The volume's sessions after the change"), Problems))]
 pub async fn switch(
     volume: VolumeToChange,
     Body(wanted): Body<SessionSwitch>,
@@ -149,7 +149,7 @@ pub struct WantedSessionSettings {
 /// Change settings of a session, one after the other, as 'config'
 #[utoipa::path(patch, path = "/volumes/{name}/replication", tag = "replication", operation_id = "configure_session",
     params(("name" = String, Path), IfMatch), request_body = WantedSessionSettings,
-    responses((status = 200, body = Vec<ShownSession>), Problems))]
+    responses((status = 200, body = Vec<ShownSession>, description = "The volume's sessions after the change"), Problems))]
 pub async fn configure(
     volume: VolumeToChange,
     Body(WantedSessionSettings { secondary, settings }): Body<WantedSessionSettings>,

@@ -46,7 +46,7 @@ impl ShownSnapshotSettings {
 
 /// The limits and switches of snapshots
 #[utoipa::path(get, path = "/snapshot-settings", tag = "snapshots", operation_id = "show_snapshot_settings",
-    responses((status = 200, body = ShownSnapshotSettings), Problems))]
+    responses((status = 200, body = ShownSnapshotSettings, description = "The settings"), Problems))]
 pub async fn show(State(context): State<HttpContext>) -> Json<ShownSnapshotSettings> {
     Json(ShownSnapshotSettings::of(&context.store.view()))
 }
@@ -68,7 +68,7 @@ pub struct WantedSnapshotSettings {
 /// Change limits and switches of snapshots, one after the other
 #[utoipa::path(patch, path = "/snapshot-settings", tag = "snapshots", operation_id = "configure_snapshots",
     request_body = WantedSnapshotSettings,
-    responses((status = 200, body = ShownSnapshotSettings), Problems))]
+    responses((status = 200, body = ShownSnapshotSettings, description = "The settings after the change"), Problems))]
 pub async fn configure(
     pool: PoolToChange,
     Body(wanted): Body<WantedSnapshotSettings>,

@@ -19,7 +19,7 @@ use utoipa::ToSchema;
 
 /// All snapshots, in the order of their names
 #[utoipa::path(get, path = "/snapshots", tag = "snapshots", operation_id = "list_snapshots", params(ListPart),
-    responses((status = 200, body = Vec<ShownSnapshot>), Problems))]
+    responses((status = 200, body = Vec<ShownSnapshot>, description = "The snapshots"), Problems))]
 pub async fn list(
     State(context): State<HttpContext>,
     QueryPart(part): QueryPart<ListPart>,
@@ -44,7 +44,7 @@ fn shown_snapshot(context: &HttpContext, name: &str) -> JsonResult<ShownSnapshot
 /// One snapshot
 #[utoipa::path(get, path = "/snapshots/{name}", tag = "snapshots", operation_id = "show_snapshot",
     params(("name" = String, Path)),
-    responses((status = 200, body = ShownSnapshot), Problems))]
+    responses((status = 200, body = ShownSnapshot, description = "The snapshot"), Problems))]
 pub async fn show(
     State(context): State<HttpContext>,
     Part(name): Part<String>,
@@ -68,7 +68,7 @@ pub struct NewSnapshot {
 /// Take a snapshot of a volume, on all of its bricks at one moment
 #[utoipa::path(post, path = "/snapshots", tag = "snapshots", operation_id = "create_snapshot",
     request_body = NewSnapshot,
-    responses((status = 200, body = ShownSnapshot), Problems))]
+    responses((status = 200, body = ShownSnapshot, description = "The new snapshot"), Problems))]
 pub async fn create(pool: PoolToChange, Body(new): Body<NewSnapshot>) -> JsonResult<ShownSnapshot> {
     let NewSnapshot { name, volume, description } = new;
     let wrong = |what: &str| Problem::malformed(format!("no name for a {what}"));
@@ -94,7 +94,7 @@ pub async fn delete(pool: PoolToChange, Part(name): Part<String>) -> Result<Stat
 /// Let a snapshot be mounted; with force also bricks of it that are down
 #[utoipa::path(post, path = "/snapshots/{name}/activate", tag = "snapshots", operation_id = "activate_snapshot",
     params(("name" = String, Path), HowToChange),
-    responses((status = 200, body = ShownSnapshot), Problems))]
+    responses((status = 200, body = ShownSnapshot, description = "The snapshot, activated"), Problems))]
 pub async fn activate(
     pool: PoolToChange,
     Part(name): Part<String>,
@@ -109,7 +109,7 @@ pub async fn activate(
 /// Let a snapshot not be mounted any more
 #[utoipa::path(post, path = "/snapshots/{name}/deactivate", tag = "snapshots", operation_id = "deactivate_snapshot",
     params(("name" = String, Path)),
-    responses((status = 200, body = ShownSnapshot), Problems))]
+    responses((status = 200, body = ShownSnapshot, description = "The snapshot, deactivated"), Problems))]
 pub async fn deactivate(pool: PoolToChange, Part(name): Part<String>) -> JsonResult<ShownSnapshot> {
     known(&pool.context, &name)?;
     pool.give(&given(form::DEACTIVATE, format!("snapshot deactivate {name}"), &name)).await?;
@@ -164,7 +164,7 @@ pub struct SnapshotBrickState {
 /// The bricks of a snapshot, as 'gluster snapshot status'
 #[utoipa::path(get, path = "/snapshots/{name}/status", tag = "snapshots", operation_id = "snapshot_status",
     params(("name" = String, Path)),
-    responses((status = 200, body = Vec<SnapshotBrickState>), Problems))]
+    responses((status = 200, body = Vec<SnapshotBrickState>, description = "The state of each brick"), Problems))]
 pub async fn status(
     pool: PoolToRead,
     Part(name): Part<String>,

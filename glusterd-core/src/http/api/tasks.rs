@@ -136,7 +136,7 @@ pub async fn remove_bricks(
 
 /// Long work, running or ended last: one of each volume
 #[utoipa::path(get, path = "/tasks", tag = "tasks", operation_id = "list_tasks",
-    responses((status = 200, body = Vec<TaskInfo>), Problems))]
+    responses((status = 200, body = Vec<TaskInfo>, description = "The tasks"), Problems))]
 pub async fn list(State(context): State<HttpContext>) -> Json<Vec<TaskInfo>> {
     let view = context.store.view();
     Json(view.volumes.values().filter_map(|volume| TaskInfo::of(volume)).collect())
@@ -145,7 +145,7 @@ pub async fn list(State(context): State<HttpContext>) -> Json<Vec<TaskInfo>> {
 /// How far a task is, node by node
 #[utoipa::path(get, path = "/tasks/{id}", tag = "tasks", operation_id = "show_task",
     params(("id" = Uuid, Path)),
-    responses((status = 200, body = TaskProgress), Problems))]
+    responses((status = 200, body = TaskProgress, description = "The task and its counters"), Problems))]
 pub async fn show(pool: PoolToRead, Part(id): Part<Uuid>) -> JsonResult<TaskProgress> {
     let view = pool.context.store.view();
     let is_it = |volume: &&Arc<Volume>| volume.task.as_ref().is_some_and(|task| task.id == id);

@@ -15,7 +15,7 @@ use axum::http::StatusCode;
 
 /// All volumes, in the order of their names
 #[utoipa::path(get, path = "/volumes", tag = "volumes", operation_id = "list_volumes", params(ListPart),
-    responses((status = 200, body = Vec<ShownVolume>), Problems))]
+    responses((status = 200, body = Vec<ShownVolume>, description = "The volumes"), Problems))]
 pub async fn list(
     State(context): State<HttpContext>,
     QueryPart(part): QueryPart<ListPart>,

@@ -92,7 +92,7 @@ struct PoolWatcher {
 /// Changes as they happen, as server-sent events of type PoolChange
 #[utoipa::path(get, path = "/watch", tag = "pool", operation_id = "watch",
     params(("Last-Event-ID" = Option<String>, Header, description = "The id of the event heard last")),
-    responses((status = 200, body = PoolChange, content_type = "text/event-stream"), Problems))]
+    responses((status = 200, body = PoolChange, content_type = "text/event-stream", description = "A stream that stays open"), Problems))]
 pub async fn watch(
     State(context): State<HttpContext>,
     Extension(caller): Extension<Caller>,
