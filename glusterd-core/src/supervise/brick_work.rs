@@ -37,6 +37,9 @@ impl Supervisor {
         let mut failures = Vec::new();
         // Before anything starts on them. What a deactivated snapshot had is unmounted below.
         failures.push(self.mount_bricks(view, name).await);
+        if others.iter().any(|step| self.leaves_shared_process(view, step)) {
+            self.end_workers(view, name).await;
+        }
         // Stops side by side as well: each waits for a process to end.
         let stops = others.into_iter().map(|step| self.perform(view, step));
         failures.extend(futures_util::future::join_all(stops).await);

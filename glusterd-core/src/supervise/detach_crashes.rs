@@ -1,13 +1,15 @@
 //! A shared process can crash when a brick leaves it: what prevents that, and what becomes of its other bricks.
 //!
-//! Two threads free the brick's `changelog` at once if the bitrot daemon is still connected to it. See docs/decisions/0175.
+//! Two threads free the brick's `changelog` at once if the bitrot daemon or a worker of replication is still connected to it. See docs/decisions/0175.
 //! Facts: xlators/features/changelog/src/changelog.c:2016-2052 (v11.1).
 //!
 //! A brick that has ended stays down, since somebody may have ended it on purpose. After such a crash the stop of one brick has ended the
 //! others, so they are started again.
 
+use super::brick::{Move, multiplexed};
 use super::crash_report::has_crashed;
 use super::record::{BrickKey, Detach, Running, State};
+use super::replication::{LocalSession, MonitorState};
 use super::service::{BITD, ServiceInstance, has_bitrot, wanted};
 use super::supervisor::Supervisor;
 use crate::model::VolumeName;
@@ -49,6 +51,34 @@ impl Supervisor {
         // The waits above may have used up the time in which a crash counts.
         if let Some(detach) = self.detaches.lock().get_mut(&process.pid) {
             detach.at = Instant::now();
+        }
+    }
+
+    /// Whether the move may take a brick from a process that goes on. A brick without a record may run from before this daemon.
+    pub(super) fn leaves_shared_process(&self, view: &View, step: &Move) -> bool {
+        let Move::Stop(key) = step else { return false };
+        match self.bricks.lock().get(key) {
+            Some(record) => record.state.running().is_some_and(|it| it.is_multiplexing),
+            None => multiplexed(view),
+        }
+    }
+
+    /// Ends the volume's monitors with their workers, which follow the changelogs of its bricks. To be called in the
+    /// volume's turn. The next look at the sessions starts those again that are wanted. Failures are logged.
+    pub(super) async fn end_workers(&self, view: &View, name: &VolumeName) {
+        let Some(volume) = view.volumes.get(name) else { return };
+        for local in LocalSession::all(volume, view.me) {
+            let known = self.monitors.lock().get(&local.key()).cloned();
+            let mut record = match known {
+                Some(record) => record,
+                None => self.found_monitor(local, local.session.state).await,
+            };
+            let Some(pid) = record.running().map(|it| it.pid) else { continue };
+            record.state = MonitorState::Stopped;
+            self.monitors.lock().insert(local.key(), record);
+            if let Err(why) = self.end_monitor(name, &local.session.secondary, Some(pid)).await {
+                tracing::warn!(why, "workers of replication have not ended before a brick leaves");
+            }
         }
     }
 

@@ -165,7 +165,7 @@ impl Supervisor {
     }
 
     /// One that a former daemon has started, ours or stock's.
-    async fn found_monitor(
+    pub(super) async fn found_monitor(
         &self,
         local: LocalSession<'_>,
         wanted: ReplicationState,

@@ -427,6 +427,43 @@ async fn the_self_heal_daemon_takes_volumes_up_and_lets_them_go() {
     assert!(shd(&node, "w").is_some());
 }
 
+/// The process can crash if a worker still follows the changelog of the brick that leaves.
+#[tokio::test(start_paused = true)]
+async fn workers_end_before_a_loss_of_quorum_takes_their_brick_from_a_shared_process() {
+    for is_multiplexed in [true, false] {
+        let mut replicated = volume("v", &["/bricks/a"]);
+        replicated.options.set("cluster.server-quorum-type", "server");
+        let state = crate::model::ReplicationState::Started;
+        let session = super::super::sample::session("node3::sv");
+        replicated.sessions.push(crate::model::ReplicationSession { state, ..session });
+        let mut node = SupervisedNode::new(vec![replicated, volume("w", &["/bricks/b"])]).await;
+        let switch = if is_multiplexed { "on" } else { "off" };
+        node.view = with_global(node.view.clone(), "cluster.brick-multiplex", switch);
+        node.view.freshness = Freshness::Current;
+        assert_eq!(node.converge().await, [""; 0]);
+        let monitor = |node: &SupervisedNode| {
+            node.host.processes().into_iter().find(|it| it.has("--monitor")).map(|it| it.pid)
+        };
+        let first = monitor(&node).unwrap();
+
+        node.view = super::super::sample::with_other(node.view.clone());
+        node.client.calls();
+        let at_the_stop = async {
+            while is_multiplexed
+                && node.client.calls().iter().all(|it| it.0 != BrickProc::TERMINATE)
+            {
+                let is_leaving = node.supervisor.brick(&name("v"), "/bricks/a").is_none();
+                assert!(!is_leaving || monitor(&node).is_none());
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        assert_eq!(tokio::join!(node.converge(), at_the_stop).0, [""; 0]);
+        assert_eq!(node.running(), ["w:/bricks/b"]);
+        // The session is still started, and its workers go on when the brick is back.
+        assert_eq!(monitor(&node).unwrap() != first, is_multiplexed);
+    }
+}
+
 #[tokio::test]
 async fn services_follow_their_options() {
     let mut node = SupervisedNode::new(vec![volume("v", &["/bricks/a"])]).await;
