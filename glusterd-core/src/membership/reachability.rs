@@ -161,21 +161,30 @@ async fn contact(
     peer: Peer,
 ) -> (NodeId, Contact) {
     let dials = peer.hostnames.iter().map(|name| ways.host.contact(name, daemon_port()));
-    let (found, as_before) = tokio::join!(join_all(dials), at_former_address(&ways, me, &peer));
+    let as_before = at_former_address(&ways, &answerers, me, &peer);
+    let (found, as_before) = tokio::join!(join_all(dials), as_before);
     let found = found.into_iter().map(|it| answerers.judge(&ways.member_client, me, peer.id, it));
     (peer.id, found.chain(as_before).max().unwrap_or(Contact::Silent))
 }
 
 /// A name service that gives wrong answers must not end bricks. Anybody may have a former address by now, so only the member's uuid
 /// counts there. A daemon without the coordination service takes five seconds to say it.
-async fn at_former_address(ways: &Ways, me: NodeId, peer: &Peer) -> Option<Contact> {
+async fn at_former_address(
+    ways: &Ways,
+    answerers: &Answerers,
+    me: NodeId,
+    peer: &Peer,
+) -> Option<Contact> {
     let ask = async |at: IpAddr| {
         ways.host.contact(&at.to_string(), daemon_port()).await.address()?;
-        let node = ways.member_client.node_at(me, at).await.ok()??;
-        (node == peer.id).then_some(Contact::Accepted(at))
+        match ways.member_client.node_at(me, at).await {
+            Ok(node) => (node == Some(peer.id)).then_some(Contact::Accepted(at)),
+            Err(Unanswered::Untrusted(why)) => Some(answerers.note_untrusted(peer.id, at, &why)),
+            Err(_) => None,
+        }
     };
     let former = ways.members.former_addresses(peer).await;
-    join_all(former.into_iter().map(ask)).await.into_iter().flatten().next()
+    join_all(former.into_iter().map(ask)).await.into_iter().flatten().max()
 }
 
 /// How members are reached.
@@ -225,6 +234,18 @@ impl Answerers {
         known.map_or(contact, |it| it.found)
     }
 
+    /// For an address that is asked at each count. Returns what it counts as.
+    fn note_untrusted(&self, peer: NodeId, at: IpAddr, why: &str) -> Contact {
+        let mut all = self.0.lock();
+        let is_noted = |it: &Answerer| it.is_untrusted && it.asked.elapsed() < ASK_AGAIN;
+        if !all.get(&(peer, at)).is_some_and(is_noted) {
+            log_untrusted(peer, at, why);
+            let (asked, found) = (Instant::now(), Contact::Refused);
+            all.insert((peer, at), Answerer { asked, found, is_untrusted: true });
+        }
+        Contact::Refused
+    }
+
     /// The members among `found` that may be there, for all that certificates let this node know.
     fn untrusted(&self, found: &BTreeMap<NodeId, Contact>) -> Vec<NodeId> {
         let all = self.0.lock();
@@ -249,12 +270,16 @@ impl Answerer {
         };
         let is_untrusted = matches!(said, Err(Unanswered::Untrusted(_)));
         if let Err(Unanswered::Untrusted(why)) = said {
-            tracing::error!(%peer, %at, why, "certificates keep this node from knowing who is at this member's address: no brick ends for that. 'glusterd check' on both nodes examines them");
+            log_untrusted(peer, at, &why);
         } else if found != Contact::Accepted(at) {
             tracing::warn!(%peer, %at, "another node, or none, answers at this member's address: it does not count for quorum");
         }
         Answerer { asked: Instant::now(), found, is_untrusted }
     }
+}
+
+fn log_untrusted(peer: NodeId, at: IpAddr, why: &str) {
+    tracing::error!(%peer, %at, why, "certificates keep this node from knowing who is at this member's address: no brick ends for that. 'glusterd check' on both nodes examines them");
 }
 
 /// Counts one after the other.
@@ -379,26 +404,40 @@ mod tests {
         }
     }
 
+    /// Tries a member whose name has led to another address before. Only that one takes connections.
+    async fn contact_with_moved(says: Says, answerers: &Arc<Answerers>) -> Contact {
+        let (hostnames, state) = (vec!["192.0.2.2".to_owned()], PeerState::Befriended);
+        let peer = Peer { id: OTHER, hostnames, state };
+        let store = Store::open(Mem::new().connect("a"), Pool(uuid::Uuid::nil()), View::alone(ME));
+        let host = Arc::new(FakeHost::new(1));
+        host.add_reachable("192.0.2.1");
+        let members = Arc::new(Members::new(store, host.clone()));
+        for last in [1, 2] {
+            members.note_resolved(peer.hostnames[0].clone(), &[[192, 0, 2, last].into()]);
+        }
+        let ways = Ways { host, member_client: Arc::new(says), members };
+        contact(ways, answerers.clone(), ME, peer).await.1
+    }
+
     #[tokio::test(start_paused = true)]
     async fn at_a_former_address_only_the_members_uuid_counts() {
         for (says, counts) in [(Some(OTHER), true), (Some(ME), false), (None, false)] {
-            let (hostnames, state) = (vec!["192.0.2.2".to_owned()], PeerState::Befriended);
-            let peer = Peer { id: OTHER, hostnames, state };
-            let store =
-                Store::open(Mem::new().connect("a"), Pool(uuid::Uuid::nil()), View::alone(ME));
-            let host = Arc::new(FakeHost::new(1));
-            host.add_reachable("192.0.2.1");
-            let members = Arc::new(Members::new(store, host.clone()));
-            for last in [1, 2] {
-                members.note_resolved(peer.hostnames[0].clone(), &[[192, 0, 2, last].into()]);
-            }
-            let ways = Ways {
-                host,
-                member_client: Arc::new(Says(Ok(says), Duration::from_secs(5))),
-                members,
-            };
-            let (_, found) = contact(ways, Arc::default(), ME, peer).await;
+            let slowly = Says(Ok(says), Duration::from_secs(5));
+            let found = contact_with_moved(slowly, &Arc::default()).await;
             assert_eq!(found.address().is_some(), counts, "{says:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn certificates_that_hide_a_member_at_its_former_address_leave_the_count_uncertain() {
+        for (says, is_untrusted) in [
+            (Unanswered::Untrusted("expired".into()), true),
+            (Unanswered::Failed("closed".into()), false),
+        ] {
+            let answerers = Arc::new(Answerers::default());
+            let found = contact_with_moved(Says(Err(says), Duration::ZERO), &answerers).await;
+            assert_eq!(found.address(), None);
+            assert_eq!(answerers.untrusted(&[(OTHER, found)].into()) == [OTHER], is_untrusted);
         }
     }
 
