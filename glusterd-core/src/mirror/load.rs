@@ -337,6 +337,7 @@ pub(super) fn load_volume(dir: &Path, name: &VolumeName) -> Result<(Volume, File
 mod tests {
     use super::*;
     use crate::mirror::volume_state;
+    use crate::supervise::sample;
     use uuid::Uuid;
 
     /// Stock leaves the first one when the node that it probes does not answer.
@@ -356,8 +357,13 @@ mod tests {
         file(&format!("{two}.bak"), two, "node2");
         let loaded = Mirror::new(dir.path(), None).load(NodeId(Uuid::from_u128(7)));
         assert!(loaded.view.others().map(|peer| peer.id.0).eq([one]), "{:?}", loaded.view.peers);
+
+        let view = View { freshness: crate::store::Freshness::Current, ..sample::view(vec![]) };
+        let mirror = Mirror::new(dir.path(), None);
+        assert_eq!(mirror.apply(None, &view, |_| Default::default()).damage, []);
+        let left = Vec::from_iter(disk::names(&peers));
+        assert_eq!(left, [format!("{two}.bak"), "node9".to_owned()], "they are somebody else's");
     }
-    use crate::supervise::sample;
 
     #[test]
     fn what_cannot_be_read_does_not_pass_for_empty() {

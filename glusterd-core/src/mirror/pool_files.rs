@@ -4,6 +4,7 @@ use super::disk;
 use super::text;
 use super::tree::{Mirror, Report};
 use crate::store::View;
+use uuid::fmt::Hyphenated;
 
 impl Mirror {
     /// `written`: what the files say, as far as that is known.
@@ -34,7 +35,9 @@ impl Mirror {
             let keep = view.others().map(|peer| peer.id.to_string()).collect();
             // The note forgets the peer next. A file that came back beside it would be taken for a probe.
             let folder = self.work.join("peers");
-            let swept = disk::sweep(&folder, &keep, |_| true);
+            // Neither daemon takes a file of another name for a peer's, and it may be somebody's copy.
+            let is_of_peer = |name: &str| name.parse::<Hyphenated>().is_ok();
+            let swept = disk::sweep(&folder, &keep, is_of_peer);
             report.note(
                 &folder,
                 swept.and_then(|any| if any { disk::sync(&folder) } else { Ok(()) }),
