@@ -15,8 +15,8 @@ use crate::membership::{
 };
 use crate::mirror::{Damage, Mirror};
 use crate::model::NodeId;
-use crate::store::transfer::{Records, note_forced_store};
-use crate::store::{View, pool_of};
+use crate::store::transfer::{Records, note_forced_store, pools};
+use crate::store::{Pool, View, pool_of};
 use anyhow::{Context, bail, ensure};
 use backend_local::{ForcedStore, StoreMember, preview_new_quorum};
 use std::fmt::Write;
@@ -167,13 +167,20 @@ async fn note_in_records(settings: &Settings, open: OpenUrl) -> anyhow::Result<S
             Some(node) => pool_of(&*store, node).await?,
             None => None,
         };
-        let Some(pool) = recorded.or(noted) else { return Ok(String::new()) };
-        note_forced_store(&*store, pool).await?;
-        let mut records = Records::read(&*store, pool).await?;
-        note_forced_quorum(&mut records);
-        let stopped = stop_removals(&mut records);
-        records.write(&*store, true).await?;
-        anyhow::Ok(stopped.iter().map(told_removal).collect())
+        let concerned = match recorded.or(noted) {
+            Some(pool) => vec![pool],
+            // Whichever of them is this node's may lack changes.
+            None => pools(&*store).await?.into_keys().map(Pool).collect(),
+        };
+        let mut told = String::new();
+        for pool in concerned {
+            note_forced_store(&*store, pool).await?;
+            let mut records = Records::read(&*store, pool).await?;
+            note_forced_quorum(&mut records);
+            told.extend(stop_removals(&mut records).iter().map(told_removal));
+            records.write(&*store, true).await?;
+        }
+        anyhow::Ok(told)
     };
     let written = written.await;
     drop(store.close().await);

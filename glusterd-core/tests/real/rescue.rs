@@ -470,6 +470,15 @@ fn a_quorum_that_is_forced_without_the_notes_is_asked_about() {
 }
 
 #[test]
+fn a_quorum_that_is_forced_on_a_node_that_does_not_know_itself_is_asked_about() {
+    let force = "cd /var/lib/glusterd && mv glusterd.info /srv && rm coordination/{pool.info,last-change,local/owner} &&
+                 glusterd coordinator force-new-quorum --yes && mv /srv/glusterd.info .";
+    let (field, _) = asked_about("volume quota v limit-usage / 10MB", force);
+    keep_files(&field);
+    assert!(field.must(3, "volume quota v list").contains("10.0MB"));
+}
+
+#[test]
 fn a_restore_beside_a_damaged_note_is_asked_about() {
     for note in ["pool.info", "last-change"] {
         let restore = format!(
