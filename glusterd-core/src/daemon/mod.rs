@@ -26,6 +26,7 @@ mod force;
 mod foreign_volumes;
 mod former_store;
 mod http;
+mod ignored_options;
 mod last_addresses;
 mod later_files;
 mod launch;
@@ -131,6 +132,9 @@ pub async fn run(settings: Settings, lifecycle: Lifecycle, open: Open) -> anyhow
     let identity = membership::load_or_create(&*host).await?;
     let tls = security::tls(&settings)?;
     security::warn(&settings);
+    if let Some(text) = ignored_options::ignored_options(&settings) {
+        tracing::warn!("{text}");
+    }
     let port = SharedPort::default();
     let sockets = Sockets::open(&settings, tls.clone(), &port, &lifecycle).await?;
     last_addresses::keep_across_restarts(&settings, host.clone()).await;

@@ -71,6 +71,14 @@ fn clocks_disks_and_stores_of_a_running_pool_are_checked() {
     must(&field, 3, "mount -o remount,size=1G /var/lib/glusterd");
     finds(&field, &[]);
 
+    let misspelt = "sed -i '/^end-volume/i option base_port 50000' /etc/glusterfs/glusterd.vol";
+    must(&field, 1, misspelt);
+    let told = field.node(1).sh("glusterd check");
+    assert!(
+        told.exit == 0 && told.out.contains("no effect on this daemon: base_port."),
+        "{told:?}"
+    );
+
     let settings = "/etc/glusterfs/glusterd.toml";
     must(&field, 1, &format!("sed -i.was 's|local:|gfapi://node1|' {settings}"));
     let told = field.node(1).sh("glusterd check");

@@ -68,6 +68,7 @@ pub async fn check(settings: &Settings, open: OpenUrl) -> anyhow::Result<Command
     findings.extend(node.findings());
     findings.extend(of_mounts(&client, &loaded.view).await);
     let mut notes = node.notes();
+    notes.extend(super::ignored_options::ignored_options(settings));
     notes.push(security::trust(client.here.tls.is_some()).to_owned());
     if !findings.is_empty() {
         return Err(ToLookAt { findings, notes }.into());
