@@ -405,6 +405,23 @@ async fn all_restart_and_serve_at_once() {
     cluster.stop().await;
 }
 
+/// The others have renewed the former leader's lease at their start, and wait for its end.
+#[tokio::test(flavor = "multi_thread")]
+async fn all_restart_but_the_leader_and_serve() {
+    let mut cluster = TestCluster::start(3).await;
+    put(&cluster.handle(0), "a", "1").await;
+    let leader = cluster.leader_among(&[0, 1, 2]).await;
+    cluster.stop().await;
+    for n in (0..3).filter(|n| *n != leader) {
+        let node = cluster.open_member(n, None).await;
+        cluster.nodes.push(node);
+    }
+    let soon = ReadOpts::linearizable().within(SOON);
+    assert_eq!(value(&cluster.handle(0), "a", soon).await.as_deref(), Some("1"));
+    put(&cluster.handle(1), "a", "2").await;
+    cluster.stop().await;
+}
+
 /// What waits for a change looks up addresses and reads the store.
 #[tokio::test(flavor = "multi_thread")]
 async fn heartbeats_and_entries_are_no_change_of_the_leader() {
