@@ -388,6 +388,21 @@ async fn an_emptied_disk_does_not_vote_under_its_old_id() {
     pool.end().await;
 }
 
+/// The snapshot that is left belongs to the former log, and would keep a new one from beginning.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_only_master_begins_anew_when_its_store_is_emptied() {
+    let mut pool = Pool::start(1).await;
+    declare(&pool.handle(0)).await;
+    pool.store(0).snapshot().await.unwrap();
+    pool.stop(0).await;
+    std::fs::write(pool.dir.path().join("n0/store.redb"), "").unwrap();
+    pool.open(0, "127.0.0.1:0").await;
+    pool.grow().await;
+    declare(&pool.handle(1)).await;
+    put(&pool.handle(1), "a", "1").await;
+    pool.end().await;
+}
+
 /// A master that stays away is replaced by a node that is there; when it returns it stays one of
 /// the others.
 #[tokio::test(flavor = "multi_thread")]

@@ -48,13 +48,24 @@ impl StoreDirectory {
         self.dir.join("store.redb")
     }
 
+    /// A file of no bytes, as the repair of a file system can leave, is no store.
+    ///
+    /// # Errors
+    /// The file system's.
+    pub fn has_store(&self) -> io::Result<bool> {
+        match fs::metadata(self.store()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            found => Ok(found?.len() > 0),
+        }
+    }
+
     /// Renames a snapshot that has no log: it belongs to a store that somebody has moved away.
     ///
     /// # Errors
     /// The file system's.
     pub fn put_orphan_aside(&self) -> io::Result<()> {
         let snapshot = self.dir.join("snapshot");
-        if self.store().exists() || !snapshot.exists() {
+        if self.has_store()? || !snapshot.exists() {
             return Ok(());
         }
         fs::rename(snapshot, self.dir.join("snapshot.orphan"))?;

@@ -216,7 +216,7 @@ async fn open_directory(config: &LocalConfig) -> Result<StoreRoute> {
 /// The only master has nobody from whom it could get its store back. It begins anew, as a node that has lost the whole directory.
 async fn forget_pool_without_store(config: &LocalConfig) -> Result<()> {
     let directory = StoreDirectory::new(&config.dir);
-    let has_store = || directory.store().try_exists().map_err(storage_error);
+    let has_store = || directory.has_store().map_err(storage_error);
     if read_pool(config)?.is_none() || has_store()? {
         return Ok(());
     }
