@@ -157,6 +157,36 @@ async fn the_follower_of_two_goes_on() {
     pool.end().await;
 }
 
+/// It answers at its address, and can give no vote.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_master_whose_store_was_emptied_makes_no_majority() {
+    let mut pool = Pool::start(3).await;
+    masters(pool.membership(1), 3).await;
+    put(&pool.handle(3), "before").await;
+    // Without its store the second node knows the masters by this file alone.
+    let (deadline, third) = (Instant::now() + SOON, pool.config(3).address);
+    while !String::from_utf8_lossy(&std::fs::read(pool.path(2).join("pool")).unwrap())
+        .contains(&third)
+    {
+        assert!(Instant::now() < deadline, "the third master is not written down");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    for n in [1, 2, 3] {
+        pool.stop(n).await;
+    }
+    std::fs::write(pool.path(2).join("store.redb"), "").unwrap();
+    pool.open(2).await;
+    let deadline = Instant::now() + SOON;
+    while preview_new_quorum(&pool.config(3)).await.unwrap().reached.is_empty() {
+        assert!(Instant::now() < deadline, "the emptied master does not answer");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    force_new_quorum(&pool.config(3)).await.unwrap();
+    pool.open(3).await;
+    pool.agree("before").await;
+    pool.end().await;
+}
+
 /// Of three masters two are lost; a client and, later, both masters at once come over.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_of_three_goes_on_and_all_come_over() {

@@ -147,7 +147,7 @@ pub async fn read_stopped(config: &LocalConfig) -> Result<(File, StoppedStore)> 
     let Some(pool) = read_pool(config)? else {
         return Err(Error::none(ErrorKind::Unsupported("a store that never had other nodes")));
     };
-    if !directory.store().exists() {
+    if !directory.has_store().map_err(storage_error)? {
         return Err(Error::none(ErrorKind::Unsupported("a node that keeps no data of the store")));
     }
     let lock = Arc::new(lock);
@@ -251,11 +251,13 @@ async fn reach_masters(
             return Err(Error::none(ErrorKind::PermissionDenied).because(text));
         }
         let request = StoreRequest::Peer { to: *id, request: PeerRequest::Report };
-        let is_copied = match connection.call(request, MASTER_TIMEOUT).await {
-            Ok(StoreResponse::Peer(PeerResponse::Report(report))) => report.copied,
-            _ => false,
+        let votes = match connection.call(request, MASTER_TIMEOUT).await {
+            Ok(StoreResponse::Peer(PeerResponse::Report(report))) => !report.copied,
+            // It has lost its data and has another id now, which only a leader could give a vote.
+            Ok(StoreResponse::Refused(_)) => false,
+            _ => true,
         };
-        found.voting.extend((!is_copied).then_some(*id));
+        found.voting.extend(votes.then_some(*id));
         found.reached.push(member.address.clone());
     }
     Ok(found)
