@@ -91,6 +91,9 @@ pub enum CoordinatorCommand {
         /// Do it; without, it is only said who is missing, and why
         #[arg(long)]
         yes: bool,
+        /// Also if nodes that have begun apart lose bricks, a started volume, or an option on which its data depend
+        #[arg(long, requires = "yes")]
+        force: bool,
     },
     /// Built-in store: draws a new authority for the members' certificates, while all run on
     RenewAuthority {
@@ -196,7 +199,7 @@ mod tests {
         check("keep", CoordinatorCommand::Keep { side: None, yes: false, force: false });
         let side = Some(Side::Files);
         check("keep files --yes", CoordinatorCommand::Keep { side, yes: true, force: false });
-        check("begin", CoordinatorCommand::Begin { yes: false });
+        check("begin", CoordinatorCommand::Begin { yes: false, force: false });
         check("renew-authority", CoordinatorCommand::RenewAuthority { force: false });
         check("force-new-quorum", CoordinatorCommand::ForceNewQuorum { yes: false });
         check("force-new-quorum --yes", CoordinatorCommand::ForceNewQuorum { yes: true });

@@ -122,9 +122,8 @@ pub async fn renew_authority(settings: &Settings, force: bool) -> anyhow::Result
 ///
 /// # Errors
 /// What to tell the user; the node still waits.
-pub async fn begin(settings: &Settings, yes: bool) -> anyhow::Result<String> {
-    let asked = BeginReq { yes: u32::from(yes) }.to_bytes();
-    Ok(ask(settings, JoinProc::BEGIN, &asked).await? + "\n")
+pub async fn begin(settings: &Settings, asked: BeginReq) -> anyhow::Result<String> {
+    Ok(ask(settings, JoinProc::BEGIN, &asked.to_bytes()).await? + "\n")
 }
 
 async fn ask(settings: &Settings, procedure: JoinProc, body: &[u8]) -> anyhow::Result<String> {

@@ -5,36 +5,16 @@
 
 use super::decision::risk_line;
 use super::readdressed::is_readdressed;
-use super::reconcile::IDLE_BARRIER;
 use crate::boot::Side;
-use crate::model::{Brick, Volume};
-use crate::options::{is_apart, is_bound_to_data, with_stale_attributes};
+use crate::model::{Volume, effects_on_bricks};
+use crate::options::{binding_options_apart, with_stale_attributes};
 use std::collections::BTreeSet;
 
 /// What each answer does to data and to clients; empty, or lines that follow those of [`difference`].
 pub(super) fn risks(files: &Volume, service: &Volume) -> String {
     let mut told = Vec::new();
     for (answer, kept, other) in [(Side::Service, service, files), (Side::Files, files, service)] {
-        let is_left_out = |brick: &&Brick| !kept.has_brick_at(brick);
-        let gone: Vec<String> =
-            other.bricks.iter().filter(is_left_out).map(|it| it.spec().to_string()).collect();
-        if !gone.is_empty() {
-            let gone = gone.join(", ");
-            let effect =
-                format!("takes {gone} out of the volume, with all files that only they have");
-            told.push(risk_line(answer, &effect));
-        }
-        let further = further_copies(kept, other).join(", ");
-        if !further.is_empty() {
-            let effect = format!(
-                "has {further} among the copies. A brick that the other side has removed is not healed of what it missed: clients \
-                 can read former contents until 'gluster volume reset-brick' has given it an empty folder"
-            );
-            told.push(risk_line(answer, &effect));
-        }
-        if other.is_started() && !kept.is_started() {
-            told.push(risk_line(answer, "stops the volume, and its clients fail"));
-        }
+        told.extend(effects_on_bricks(kept, other).iter().map(|it| risk_line(answer, it)));
     }
     if files.id != service.id {
         told.push(risk_of_deletion(files, Side::Service) + &risk_of_deletion(service, Side::Files));
@@ -44,11 +24,7 @@ pub(super) fn risks(files: &Volume, service: &Volume) -> String {
                       find these hosts; or undo the edit, and use 'glusterd node rename', which checks that";
         told.push(risk_line(Side::Files, effect));
     }
-    let keys = files.options.iter().chain(service.options.iter()).filter(|it| *it != IDLE_BARRIER);
-    let keys = keys.map(|(key, _)| key);
-    let differs =
-        |key: &&str| is_bound_to_data(key) && is_apart(key, &files.options, &service.options);
-    for key in keys.filter(differs).collect::<BTreeSet<_>>() {
+    for key in binding_options_apart(&files.options, &service.options) {
         let change = |from: &Volume, to: &Volume| {
             let [from, to] = [from, to].map(|it| it.options.value(key).unwrap_or("its default"));
             format!("changes {key} from {from} to {to}: data or clients may depend on it")
@@ -64,16 +40,7 @@ pub(super) fn risks(files: &Volume, service: &Volume) -> String {
     told.concat()
 }
 
-/// Bricks of `kept` whose sets `other` has without them. They were added here or removed there: versions do not say which, since
-/// both sides may have gone on.
-fn further_copies(kept: &Volume, other: &Volume) -> Vec<String> {
-    let sets = kept.bricks.chunks(kept.layout.leaf());
-    let shared = sets.filter(|set| set.iter().any(|brick| other.has_brick_at(brick)));
-    let left = shared.flatten().filter(|brick| !other.has_brick_at(brick));
-    left.map(|brick| brick.spec().to_string()).collect()
-}
-
-/// The same of a volume that the side `without` lacks.
+/// The same as [`risks`] of a volume that the side `without` lacks.
 pub(super) fn risk_of_deletion(volume: &Volume, without: Side) -> String {
     match volume.is_started() {
         true => risk_line(without, "ends the volume's bricks, and its clients fail"),

@@ -7,7 +7,7 @@
 use crate::model::{
     DefragStatus, FileState, Global, NodeId, OptionList, ReplicationSession, Status, Volume,
 };
-use crate::options::{is_apart, is_bound_to_data, is_own_key, note_former_expressions};
+use crate::options::{is_own_key, note_former_expressions, own_binding_options};
 use std::collections::BTreeSet;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,13 +116,9 @@ pub fn has_other_session(
         || changed.any(|own| known(own).is_some_and(|it| !own.is_like(it)))
 }
 
-/// A volume's first snapshot leaves the barrier's option behind, switched off.
-pub const IDLE_BARRIER: (&str, &str) = ("features.barrier", "disable");
-
 /// Whether `files` have a value that `there` lacks of an option on which data or clients depend.
 pub fn has_own_binding_option(files: &OptionList, there: &OptionList) -> bool {
-    let mut options = files.iter().filter(|it| *it != IDLE_BARRIER);
-    options.any(|(key, _)| is_bound_to_data(key) && is_apart(key, files, there))
+    own_binding_options(files, there).next().is_some()
 }
 
 /// [`has_own_binding_option`] for either side.

@@ -16,6 +16,7 @@ use super::status::status;
 use crate::boot::{CoordinatorCommand, Settings};
 use crate::membership::{noted_generation, noted_node, noted_pool};
 use crate::model::{NodeId, set_daemon_port};
+use crate::rpc::join::BeginReq;
 use crate::store::transfer::{
     Records, alive, forget_other_members, generation, pools, read_state, set_generation,
     set_members,
@@ -69,7 +70,9 @@ pub async fn relocate(
         CoordinatorCommand::Keep { side, yes, force } => {
             keep(&desk.settings, side, Consent::of(yes, force)).await
         }
-        CoordinatorCommand::Begin { yes } => begin(&desk.settings, yes).await,
+        CoordinatorCommand::Begin { yes, force } => {
+            begin(&desk.settings, BeginReq::new(yes, force)).await
+        }
         CoordinatorCommand::RenewAuthority { force } => {
             renew_authority(&desk.settings, force).await
         }

@@ -45,8 +45,8 @@ impl KeylessMember {
                      read and change the configuration"
                 ),
                 format!(
-                    "Start glusterd on {name}. If it will not come: move its bricks ('gluster volume replace-brick') and take it \
-                     out, with 'gluster peer detach {name} force'"
+                    "Start glusterd on {name}. If it runs, 'glusterd coordinator begin' shows whether it has begun a pool apart. If it will \
+                     not come: move its bricks ('gluster volume replace-brick') and take it out, with 'gluster peer detach {name} force'"
                 ),
             ),
         };

@@ -3,7 +3,8 @@
 //!
 //! Pure.
 
-use crate::model::{NodeId, Volume, VolumeName};
+use crate::model::{NodeId, Volume, VolumeName, effects_on_bricks};
+use crate::options::own_binding_options;
 use crate::store::records;
 use crate::store::{Edit, View};
 use serde::{Deserialize, Serialize};
@@ -57,6 +58,8 @@ pub struct MergedVolumes {
     pub edits: Vec<Edit>,
     /// Different volumes have the same name: nothing can be done before one of them is gone.
     pub has_conflict: bool,
+    /// Data or clients may depend on what only the other node has.
+    pub is_harmful: bool,
 }
 
 /// This node's volumes count. Their versions grow beyond the other one's, so that it follows; volumes that
@@ -79,15 +82,35 @@ pub fn merge(here: &View, name: &str, there: &ApartConfiguration) -> MergedVolum
                 merged
                     .edits
                     .push(Edit::PutVolume(Box::new(Volume { version, ..(**ours).clone() })));
+                let harm = harm(ours, theirs);
+                merged.is_harmful |= !harm.is_empty();
                 format!(
-                    "version {} here, {} on {name}, and they differ; this node's counts",
-                    ours.version, theirs.version
+                    "version {} here, {} on {name}; this node's counts{}{harm}",
+                    ours.version,
+                    theirs.version,
+                    lost_options(ours, theirs, name)
                 )
             }
         };
         writeln!(merged.text, "  volume {volume}: {what}").expect("a string takes everything");
     }
     merged
+}
+
+/// An indented line for each value that only the other node has.
+fn lost_options(ours: &Volume, theirs: &Volume, name: &str) -> String {
+    let lost = theirs.options.iter().filter(|(key, value)| ours.options.value(key) != Some(value));
+    lost.map(|(key, value)| format!("\n    only on {name}: {key}={value}")).collect()
+}
+
+/// An indented line for each effect on data and clients that giving up `theirs` has.
+fn harm(ours: &Volume, theirs: &Volume) -> String {
+    let options = own_binding_options(&theirs.options, &ours.options).map(|key| {
+        let value = ours.options.value(key).unwrap_or("its default");
+        format!("changes {key} to {value}: data or clients may depend on it")
+    });
+    let effects = effects_on_bricks(ours, theirs).into_iter().chain(options);
+    effects.map(|effect| format!("\n    Mind: this {effect}")).collect()
 }
 
 #[cfg(test)]
@@ -130,5 +153,26 @@ mod tests {
         let other = sample::volume("w", &["/w"]);
         let version = other.version;
         check(other, "only n2 has it", &[version], false);
+    }
+
+    #[test]
+    fn what_only_the_other_node_has_is_named_with_its_harm() {
+        let check = |change: fn(&mut Volume, &mut Volume), text: &str, is_harmful: bool| {
+            let [mut ours, mut theirs] = [0; 2].map(|_| sample::volume("v", &["/b"]));
+            change(&mut ours, &mut theirs);
+            let volumes = [(theirs.name.clone(), Arc::new(theirs))].into();
+            let there = ApartConfiguration { volumes, names: vec![] };
+            let merged = merge(&sample::view(vec![ours]), "n2", &there);
+            assert!(merged.text.contains(text) && merged.is_harmful == is_harmful, "{merged:?}");
+        };
+        check(|_, it| it.options.set("user.a", "1"), "only on n2: user.a=1", false);
+        check(
+            |_, it| it.options.set("features.shard", "on"),
+            "features.shard to its default",
+            true,
+        );
+        check(|it, _| it.options.set("features.shard", "on"), "this node's counts", false);
+        check(|_, it| it.bricks.push(sample::brick(sample::OTHER, "/c")), "takes h:/c out", true);
+        check(|it, _| it.status = crate::model::Status::Stopped, "stops the volume", true);
     }
 }

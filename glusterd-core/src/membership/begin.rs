@@ -20,6 +20,11 @@ const BEGUN: Duration = Duration::from_secs(45);
 /// Finding the other nodes takes less, also of those that do not answer.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 
+const OUTLOOK: &str = "With --yes these nodes come to this one, and its configuration counts. Bricks run on. To keep that of another node, \
+                       run the command there; if that node takes no changes, make its changes here first.";
+const HARMFUL: &str = "Nothing was changed. To keep what the others have, make the same changes here first, or run the command on a node of \
+                       theirs that takes changes. To give it up: --yes --force.";
+
 /// A member that has begun its pool without this node.
 struct Apart {
     found: Visited,
@@ -33,10 +38,9 @@ impl JoinResponder {
     /// # Errors
     /// Why nothing was done, or not all of it.
     pub async fn begin(&self, asked: &BeginReq) -> Result<String, String> {
-        let does = asked.yes == 1;
         match self.waits_for().await? {
-            Some(why) => self.begin_alone(&why, does).await,
-            None => self.gather(does).await,
+            Some(why) => self.begin_alone(&why, asked.is_confirmed()).await,
+            None => self.gather(asked).await,
         }
     }
 
@@ -80,7 +84,7 @@ impl JoinResponder {
         if !self.came_to_others() {
             return Ok(format!("This node has begun the pool, with {volumes} volume(s)."));
         }
-        let others = self.gather(false).await?;
+        let others = self.gather(&BeginReq::new(false, false)).await.unwrap_or_else(|why| why);
         Ok(format!("This node has come to others, who had begun the pool meanwhile.\n{others}"))
     }
 
@@ -88,7 +92,7 @@ impl JoinResponder {
         self.own.as_ref().is_some_and(|own| own.has_joined())
     }
 
-    async fn gather(&self, does: bool) -> Result<String, String> {
+    async fn gather(&self, asked: &BeginReq) -> Result<String, String> {
         let versioned = self.store.versioned_view();
         let view = versioned.view.clone();
         if self.own.is_none() {
@@ -98,7 +102,7 @@ impl JoinResponder {
         if apart.is_empty() {
             return Ok(format!("{text}No member has begun apart from this node: nothing to do."));
         }
-        let (mut edits, mut has_conflict) = (Vec::new(), false);
+        let (mut edits, mut has_conflict, mut is_harmful) = (Vec::new(), false, false);
         for Apart { found, has } in &apart {
             let name = &found.peer.name;
             let merged = apart::merge(&view, name, has);
@@ -109,6 +113,7 @@ impl JoinResponder {
             );
             edits.extend(merged.edits);
             has_conflict |= merged.has_conflict;
+            is_harmful |= merged.is_harmful;
         }
         for name in ambiguous(&edits) {
             text += &format!(
@@ -126,10 +131,11 @@ impl JoinResponder {
         if has_conflict {
             return Err(text + "Nothing was changed.");
         }
-        if !does {
-            return Ok(text
-                + "With --yes these nodes come to this one, and its configuration counts. Bricks run on. \
-                   To keep that of another node, run the command there.");
+        if is_harmful && !asked.is_forced() {
+            return Err(text + HARMFUL);
+        }
+        if !asked.is_confirmed() {
+            return Ok(text + OUTLOOK);
         }
         let mut edits = newest(edits);
         edits.extend(own_record(&view, &apart));

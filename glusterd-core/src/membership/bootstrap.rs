@@ -99,7 +99,7 @@ impl PoolBootstrap {
         })?;
         let name = &begun.peer.name;
         Some(format!(
-            "{name} has begun the pool without this node, which has an older configuration of its own. \
+            "{name} has begun the pool without this node, which has a configuration of its own. \
              Volumes go on as this node's files say, and nothing can be changed here: 'glusterd \
              coordinator begin' on {name} brings the nodes together."
         ))

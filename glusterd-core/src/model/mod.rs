@@ -23,6 +23,7 @@ mod schedule;
 mod snapshot;
 mod snapshot_origin;
 mod task;
+mod two_states;
 mod volume;
 mod word;
 
@@ -55,6 +56,7 @@ pub use schedule::{SCHEDULE, SCHEDULED, SnapshotInterval, SnapshotSchedule};
 pub use snapshot::{UnownedBricks, VolumeSnapshot};
 pub use snapshot_origin::{BrickMount, SnapshotOf, ZFS, ZFS_SNAPSHOTS};
 pub use task::{Counts, DefragStatus, Progress, Task, TaskKind};
+pub use two_states::effects_on_bricks;
 pub use volume::{
     Credentials, MISSED_VERSIONS_MAX, NUFA, OPTIMIZE_IN_REBALANCE, RESTART_BY_HAND, SHARDING,
     SWITCH, Status, SweptVolume, ThinArbiter, Transport, Volume,

@@ -1,7 +1,9 @@
 //! Options that cannot be set back by themselves: what the bricks hold, or how mounted clients reach it, depends on them.
 
-use super::of_process::is_of_process;
-use crate::model::{DefragStatus, NUFA, SHARDING, SWITCH, Task, TaskKind, Volume, boolean};
+use super::of_process::{is_apart, is_of_process};
+use crate::model::{
+    DefragStatus, NUFA, OptionList, SHARDING, SWITCH, Task, TaskKind, Volume, boolean,
+};
 use std::collections::BTreeSet;
 
 /// The option with which mounts and bricks compress what they send each other.
@@ -77,6 +79,23 @@ pub fn is_bound_to_data(key: &str) -> bool {
     let fits = |it: &&str| it.strip_suffix('*').map_or(*it == key, |start| key.starts_with(start));
     // Clients that were squashed would be root again, and at a shared process those of other volumes too.
     KEYS.iter().any(fits) || is_of_process(key)
+}
+
+/// A volume's first snapshot leaves the barrier's option behind, switched off.
+const IDLE_BARRIER: (&str, &str) = ("features.barrier", "disable");
+
+/// The keys of such options for which `one` has a value that `other` lacks.
+pub fn own_binding_options<'a>(
+    one: &'a OptionList,
+    other: &'a OptionList,
+) -> impl Iterator<Item = &'a str> {
+    let keys = one.iter().filter(|it| *it != IDLE_BARRIER).map(|(key, _)| key);
+    keys.filter(|key| is_bound_to_data(key) && is_apart(key, one, other))
+}
+
+/// [`own_binding_options`] of both sides.
+pub fn binding_options_apart<'a>(one: &'a OptionList, other: &'a OptionList) -> BTreeSet<&'a str> {
+    own_binding_options(one, other).chain(own_binding_options(other, one)).collect()
 }
 
 /// Options that keep a file's size or times in an attribute. It is not updated while they are off, and believed afterwards.

@@ -73,7 +73,7 @@ xdr_struct! {
 
     pub struct JoinRsp { op_ret: i32, op_errstr: String }
 
-    /// `yes`: 1 to do it; otherwise the answer says what would be done.
+    /// `yes`: 1 to do it, 2 also if that may harm data or clients; otherwise the answer says what would be done.
     pub struct BeginReq { yes: u32 }
 
     /// `force`: 1 to do it while members are away.
@@ -91,6 +91,20 @@ xdr_struct! {
 
     /// `text`: JSON, of STATUS, DUMP, ASK and AUTHORITIES.
     pub struct TextRsp { op_ret: i32, op_errstr: String, text: String }
+}
+
+impl BeginReq {
+    pub fn new(is_confirmed: bool, is_forced: bool) -> BeginReq {
+        BeginReq { yes: u32::from(is_confirmed) + u32::from(is_confirmed && is_forced) }
+    }
+
+    pub fn is_confirmed(&self) -> bool {
+        matches!(self.yes, 1 | 2)
+    }
+
+    pub fn is_forced(&self) -> bool {
+        self.yes == 2
+    }
 }
 
 #[cfg(test)]

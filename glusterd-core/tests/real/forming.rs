@@ -111,6 +111,35 @@ fn nobody_begins_alone_who_belongs_to_a_pool() {
     writer.end(&field.client);
 }
 
+/// Without the option, sharded files would be read cut short.
+#[test]
+fn what_data_depend_on_is_not_given_up_when_nodes_come_together() {
+    let (field, writer) = stock(&[]);
+    stop(&field);
+    field.close_port(24007);
+    field.each(&NODES, |node| field.start(node));
+    field.each(&NODES, |node| begin(&field, node));
+    field.must(1, "volume set a features.shard on");
+    field.must(3, "volume set a auth.reject 192.0.2.1");
+    field.heal();
+    field.until("the others are found", SETTLE, |field| {
+        let shown = field.node(2).sh("glusterd coordinator begin");
+        (shown.out + shown.err.as_str()).matches("has begun apart from").count() == 2
+    });
+    let done = field.node(2).sh("glusterd coordinator begin --yes");
+    assert!(done.exit != 0 && done.err.contains("changes features.shard"), "{done:?}");
+    assert!(done.err.contains("only on node3: auth.reject=192.0.2.1"), "{done:?}");
+
+    field.must(2, "volume set a features.shard on");
+    let done = field.node(2).sh("glusterd coordinator begin");
+    assert!(!(done.out + done.err.as_str()).contains("features.shard"));
+    let done = field.node(2).sh("glusterd coordinator begin --yes --force");
+    assert_eq!(done.exit, 0, "{done:?}");
+    is_one_pool(&field);
+    assert!(field.must(1, "volume info a").contains("features.shard: on"));
+    writer.end(&field.client);
+}
+
 /// The state of the node with the lowest uuid would count, unasked.
 #[test]
 fn a_node_that_lacks_a_volume_does_not_choose_between_two_states_of_it() {
