@@ -58,6 +58,17 @@ impl Takeover {
         Ok(changes)
     }
 
+    /// Whether another daemon has had this node in a pool, the same or another one: it has written volumes or taken peers in.
+    pub(super) fn was_member_meanwhile(&self) -> bool {
+        let (changes, backups) = (&self.loaded.changes, &self.loaded.backups);
+        let is_written = |it: &Changed<_>| {
+            it.now.is_some() && !it.is_set_back() && !backups.volumes.contains(&it.what)
+        };
+        changes.is_of_other_pool
+            || changes.joined.iter().any(|peer| !backups.peers.contains(peer))
+            || changes.volumes.iter().any(is_written)
+    }
+
     /// Whether the files are of a life outside of the former pool, and the service has the node apart from that pool as well.
     fn has_left_for_other_pool(&self, versioned: &VersionedView) -> bool {
         let changes = &self.loaded.changes;

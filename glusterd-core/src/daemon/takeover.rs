@@ -147,8 +147,8 @@ impl Takeover {
     async fn attempt(&self, searching: &Notify, earlier: &mut EarlierAttempts) -> Result<Attempt> {
         let Some(mut versioned) = self.versioned_view().await else { return Ok(Attempt::Again) };
         if let Some(own) = self.own_store.as_ref().filter(|own| own.was_removed()) {
-            if !self.loaded.changes.is_of_other_pool {
-                // The files are of the pool that it was taken out of.
+            if !self.was_member_meanwhile() {
+                // The files are of the pool that it was taken out of, and from before that.
                 self.converger.forget_known();
                 return Ok(Attempt::Done);
             }

@@ -64,6 +64,35 @@ fn server_quorum_does_not_wait_for_a_node_that_stock_has_detached() {
     field.must(1, "peer detach node3 force");
 }
 
+/// The built-in store still has the fourth node as removed, which has never heard of that.
+#[test]
+fn a_node_that_stock_has_probed_again_keeps_its_bricks() {
+    let all = [1, 2, 3, 4];
+    let field = Field::pool(Plan { session_ttl_s: 4, ..Plan::of(Backend::Local, 4) }, 4);
+    field.must(1, "volume create a replica 3 node{1,2,3}:/srv/b/a force");
+    field.must(1, "volume start a");
+    field.agree(&all).unwrap();
+    field.node(4).end("TERM");
+    change(&field, 1, "peer detach node4 force");
+    field.each(&[1, 2, 3], |node| field.node(node).end("TERM"));
+    field.all().for_each(|node| must(field.node(node), STOCK));
+    change(&field, 1, "peer probe node4");
+    field.until("stock's are connected", SETTLE, |it| it.all().all(|node| it.connected(node) == 3));
+    change(&field, 1, "volume create w node4:/srv/b/w force");
+    change(&field, 1, "volume start w");
+    field.mount("w");
+    let (ran, writer) = (bricks(&field, &[4]), Writer::begin(&field.client));
+    install_ours(&field, &[1, 2, 3]);
+    change(&field, 1, "volume set a user.mark 1");
+    install_ours(&field, &[4]);
+    field.until("the fourth node takes changes", SETTLE, |field| {
+        assert_eq!(bricks(field, &[4]), ran, "{}", field.logs());
+        field.gluster(4, "volume set w user.mark 4").exit == 0
+    });
+    field.agree(&all).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    writer.end(&field.client);
+}
+
 /// Two machines that are long gone are in the files as `Peer Rejected` and `Accepted peer request`. The last start is without etcd.
 #[test]
 fn server_quorum_does_not_wait_for_peers_that_stock_did_not_count() {
