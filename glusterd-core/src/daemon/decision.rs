@@ -67,6 +67,7 @@ pub(super) const MISSED_BY_RESTORE: &str = "The pool was restored from a backup 
 pub(super) const MISSED_BY_FILES: &str = "The pool has begun anew with the files of a node that had missed changes which this node knows.";
 pub(super) const MISSED_BY_FORCE: &str =
     "The pool was forced to go on by a node that had missed changes which this node knows.";
+pub(super) const FORCED_APART: &str = "This node has followed a store whose quorum was forced, and the pool's store has gone on without the changes made there.";
 const AFTER_MISSED: &str = "Volumes go on as this node's files say, and nothing can be changed here until an administrator has \
                              decided: 'glusterd coordinator keep' shows the differences.";
 
@@ -104,8 +105,9 @@ impl Decisions {
             }
             Question::Outdated { why, differences } => {
                 let told = differences.iter().map(|one| format!("{one}\n")).collect::<String>();
-                let is_missed = [MISSED_BY_RESTORE, MISSED_BY_FILES, MISSED_BY_FORCE, UNFINISHED]
-                    .contains(&why.as_str());
+                let is_missed =
+                    [MISSED_BY_RESTORE, MISSED_BY_FILES, MISSED_BY_FORCE, FORCED_APART, UNFINISHED]
+                        .contains(&why.as_str());
                 let advice = if is_missed { AFTER_MISSED } else { OUTDATED };
                 (format!("{why}\n{told}"), format!("{why} {advice}"))
             }

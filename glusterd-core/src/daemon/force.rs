@@ -22,6 +22,7 @@ use backend_local::{ForcedStore, StoreMember, preview_new_quorum};
 use std::fmt::Write;
 use std::path::Path;
 use std::sync::Arc;
+use uuid::Uuid;
 
 /// As it stands in the command history.
 const COMMAND: &str = "glusterd coordinator force-new-quorum --yes";
@@ -146,7 +147,8 @@ pub async fn force_new_quorum(
         eprintln!("glusterd: this is not noted in cmd_history.log: {error}");
     }
     let done = done?;
-    let stopped = note_in_records(settings, open).await.context(REPEAT)?;
+    let former = Uuid::from_bytes(done.former.0);
+    let stopped = note_in_records(settings, open, former).await.context(REPEAT)?;
     host.unlink(&unfinished).await.context(unfinished)?;
     Ok(format!(
         "{stopped}This node is the only master of the store now, with {} changes. Start glusterd.\n\
@@ -157,7 +159,11 @@ pub async fn force_new_quorum(
 }
 
 /// Nodes that come over see by that what they have changed meanwhile. Returns what to tell of removals of bricks.
-async fn note_in_records(settings: &Settings, open: OpenUrl) -> anyhow::Result<String> {
+async fn note_in_records(
+    settings: &Settings,
+    open: OpenUrl,
+    former: Uuid,
+) -> anyhow::Result<String> {
     let host = machine(settings);
     let (node, noted) = (own_id(&host).await, noted_pool(&host).await);
     let store = open(settings.clone(), settings.coordinator.url.clone()).await?;
@@ -174,7 +180,7 @@ async fn note_in_records(settings: &Settings, open: OpenUrl) -> anyhow::Result<S
         };
         let mut told = String::new();
         for pool in concerned {
-            note_forced_store(&*store, pool).await?;
+            note_forced_store(&*store, pool, former).await?;
             let mut records = Records::read(&*store, pool).await?;
             note_forced_quorum(&mut records);
             told.extend(stop_removals(&mut records).iter().map(told_removal));

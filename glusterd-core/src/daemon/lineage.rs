@@ -2,7 +2,7 @@
 //! the pool moved to another service. See docs/decisions/0071.
 
 use super::changes::as_service;
-use super::decision::{MISSED_BY_FILES, MISSED_BY_FORCE, MISSED_BY_RESTORE};
+use super::decision::{FORCED_APART, MISSED_BY_FILES, MISSED_BY_FORCE, MISSED_BY_RESTORE};
 use super::differences::{difference, risk_of_deletion, risks};
 use super::reconcile::{taken_options, taken_volume};
 use crate::boot::Side;
@@ -79,18 +79,22 @@ impl Lineage {
         versioned: &VersionedView,
         files: &View,
     ) -> Result<Option<String>> {
-        let Some(noted) = noted_change(&*self.host, versioned.pool).await else { return Ok(None) };
         let there = generation(&**store.coordinator(), versioned.pool).await?;
-        if there.was_restored_without(&noted) {
-            return Ok(Some(MISSED_BY_RESTORE.to_owned()));
-        }
-        if there.has_begun_without(&versioned.view, &noted, files) {
-            return Ok(Some(MISSED_BY_FILES.to_owned()));
-        }
-        // Other changes beyond a forced quorum are asked about volume by volume.
-        Ok(there
-            .lacks_unversioned(&versioned.view, &noted, files)
-            .then(|| MISSED_BY_FORCE.to_owned()))
+        let seen = match noted_change(&*self.host, versioned.pool).await {
+            Some(seen) => vec![seen],
+            None => {
+                let noted = self.noted.filter(|_| versioned.pool == self.pool);
+                noted.map(|it| there.latest_possible(it)).unwrap_or_default()
+            }
+        };
+        let why = |seen| match () {
+            () if there.is_forced_apart(seen, store.own_store_id()) => Some(FORCED_APART),
+            () if there.was_restored_without(seen) => Some(MISSED_BY_RESTORE),
+            () if there.has_begun_without(&versioned.view, seen, files) => Some(MISSED_BY_FILES),
+            // Other changes beyond a forced quorum are asked about volume by volume.
+            () => there.lacks_unversioned(&versioned.view, seen, files).then_some(MISSED_BY_FORCE),
+        };
+        Ok(seen.iter().find_map(why).map(str::to_owned))
     }
 
     /// Whether the service has the pool that this node was in last as it was then, or a later configuration of it.
@@ -130,6 +134,9 @@ impl Lineage {
         let seen = noted_change(&*self.host, versioned.pool).await;
         if let Some(seen) = seen {
             next.accept(seen);
+            if there.is_forced_apart(&seen, store.own_store_id()) {
+                next.note_given_up(seen);
+            }
         }
         // Nothing says which changes a service lacks that was set back, left, or written in part. So nodes that know later ones
         // than this node have to ask; or, where a move is given up, later ones than the service has.

@@ -131,7 +131,8 @@ fn two_built_in_stores(names: &str) -> String {
     format!(
         "The pool has two built-in stores, this node's and that of {names}, as after a restore on two nodes, or a purge on some. Volumes go on as this \
          node knows them, and nothing can be changed here. On all nodes of the store that is not to count: stop glusterd, move \
-         coordination/local below the working directory away, and start it. Then probe each of them from a node of the other store. \
+         coordination/local below the working directory away, and start it. Then probe each of them from a node of the other store; \
+         'glusterd coordinator keep' on the first of them shows what differs, and decides. \
          If {names} will not come back, restart glusterd here."
     )
 }

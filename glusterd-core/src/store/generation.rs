@@ -33,6 +33,9 @@ pub struct Generation {
     /// The latest quorums of the built-in store that were forced on the way to it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forced: Vec<ForcedQuorum>,
+    /// The last changes that somebody has decided on, of forced stores that have gone on beside it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub given_up: Vec<LastChange>,
     /// The latest new beginning on the way to it with one node's files, since the service had nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_files: Option<BackupRestore>,
@@ -119,6 +122,7 @@ impl Generation {
             moved_to: None,
             restores: Vec::new(),
             forced: Vec::new(),
+            given_up: Vec::new(),
             from_files: None,
             is_unfinished: false,
         }
@@ -138,8 +142,8 @@ impl Generation {
 
     /// Nodes that were away during the restores and forced quorums of `earlier` have to ask here too.
     pub fn continuing(self, earlier: &Generation) -> Generation {
-        let Generation { restores, forced, from_files, .. } = earlier.clone();
-        Generation { restores, forced, from_files, ..self }
+        let Generation { restores, forced, given_up, from_files, .. } = earlier.clone();
+        Generation { restores, forced, given_up, from_files, ..self }
     }
 
     /// How many quorums were forced on the way to it.
@@ -161,6 +165,39 @@ impl Generation {
         };
         (self.was_restored_without(seen) || self.forced.iter().any(is_changed_beyond))
             && unversioned_digest(known) != unversioned_digest(there)
+    }
+
+    /// Whether `seen` was made in a forced store that is neither `own_store` nor on the way to it. Both sides have counted the versions of
+    /// volumes on from the same ones, so a higher one says nothing.
+    pub fn is_forced_apart(&self, seen: &LastChange, own_store: Option<Uuid>) -> bool {
+        // Former builds did not note from which store a pool has gone on.
+        let is_same_store =
+            |it: &LastChange| it.own_store.is_none_or(|_| it.own_store == seen.own_store);
+        let forced = self.forced.iter().map(|it| &it.after).filter(|it| it.forced == seen.forced);
+        let restores = self.restores.iter().chain(&self.from_files);
+        let restored = restores.filter(|it| it.into > seen.generation.number).map(|it| &it.after);
+        let decided = self.given_up.iter().filter(|it| it.revision >= seen.revision);
+        seen.forced > 0
+            && seen.own_store.is_some_and(|it| Some(it) != own_store)
+            && !forced.chain(restored).chain(decided).any(is_same_store)
+    }
+
+    /// Somebody has decided on the changes up to `seen` of a store that [is apart](Generation::is_forced_apart).
+    pub fn note_given_up(&mut self, seen: LastChange) {
+        self.given_up.push(seen);
+        self.given_up.drain(..self.given_up.len().saturating_sub(RESTORES_MAX));
+    }
+
+    /// The latest changes that a node may know which has followed `noted`, and has lost the note of its last change: one for each store.
+    pub fn latest_possible(&self, noted: GenerationId) -> Vec<LastChange> {
+        let latest = |generation, forced| LastChange {
+            generation,
+            forced,
+            revision: u64::MAX,
+            ..LastChange::default()
+        };
+        let forced = self.forced.iter().map(|it| it.after).filter(|it| it.generation == noted);
+        forced.map(|it| latest(noted, it.forced)).chain([latest(noted, 0)]).collect()
     }
 
     /// Whether it has begun with files that lack the change `seen`, and `there` has other limits of quota, replication sessions or
@@ -252,6 +289,43 @@ impl LastChange {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_forced_store_that_has_not_led_here_is_apart() {
+        let change = |forced, store| LastChange {
+            forced,
+            own_store: (store > 0).then(|| Uuid::from_u128(store)),
+            ..LastChange::default()
+        };
+        // The stores that were forced on the way to store 9; 0: one that was not noted.
+        let check = |forced_stores: &[u128], seen: LastChange, is_apart| {
+            let mut there = Generation::default();
+            for (count, store) in (0..).zip(forced_stores) {
+                there.note_forced_quorum(
+                    change(count, *store),
+                    &crate::supervise::sample::view(vec![]),
+                );
+            }
+            let own = Some(Uuid::from_u128(9));
+            assert_eq!(there.is_forced_apart(&seen, own), is_apart, "{forced_stores:?} {seen:?}");
+        };
+        check(&[1], change(0, 1), false);
+        check(&[1], change(1, 9), false);
+        check(&[1], change(1, 2), true);
+        check(&[], change(1, 2), true);
+        check(&[1, 2], change(1, 2), false);
+        check(&[1, 3], change(1, 2), true);
+        check(&[0, 0], change(1, 2), false);
+
+        // The pool has moved on from store 3 to another service, and somebody decides on store 2.
+        let mut there = Generation::after([GenerationId::default()]);
+        there.note_restore(change(1, 3));
+        let at = |revision| LastChange { revision, ..change(1, 2) };
+        assert!(there.is_forced_apart(&at(7), None) && !there.is_forced_apart(&change(1, 3), None));
+        there.note_given_up(at(7));
+        let there = Generation::after([there.is]).continuing(&there);
+        assert!(!there.is_forced_apart(&at(7), None) && there.is_forced_apart(&at(8), None));
+    }
 
     #[test]
     fn what_a_restore_has_missed_outlasts_others_and_decisions_on_less() {

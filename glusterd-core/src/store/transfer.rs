@@ -331,13 +331,18 @@ pub async fn set_generation(
     store.txn(Txn::new().put(&pool.generation(), records::encode(generation))).await.map(drop)
 }
 
-/// Notes in the pool's generation what a store has whose quorum has just been forced.
+/// Notes in the pool's generation what a store has whose quorum has just been forced. `former`: the id that it had before.
 ///
 /// # Errors
 /// The errors of reads and writes.
-pub async fn note_forced_store(store: &dyn Coordinator, pool: Pool) -> coord_api::Result<()> {
+pub async fn note_forced_store(
+    store: &dyn Coordinator,
+    pool: Pool,
+    former: Uuid,
+) -> coord_api::Result<()> {
     let (state, mut generation) = read_state(store, pool).await?;
-    generation.note_forced_quorum(state.last_change, &state.view);
+    let after = super::LastChange { own_store: Some(former), ..state.last_change };
+    generation.note_forced_quorum(after, &state.view);
     set_generation(store, pool, &generation).await
 }
 

@@ -478,6 +478,61 @@ fn a_quorum_that_is_forced_on_a_node_that_does_not_know_itself_is_asked_about() 
     assert!(field.must(3, "volume quota v list").contains("10.0MB"));
 }
 
+/// The second node's store is not to count, and has the higher version of the volume.
+#[test]
+fn a_forced_store_that_is_given_up_does_not_replace_the_other_one() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node3:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.agree(&[1, 2, 3]).unwrap();
+    field.each(&[1, 2, 3], |node| field.node(node).end("TERM"));
+    for node in [2, 3] {
+        assert_eq!(field.node(node).sh("glusterd coordinator force-new-quorum --yes").exit, 0);
+    }
+    field.start(2);
+    (1..=3).for_each(|n| field.must_soon(2, &format!("volume set v user.lost {n}")));
+    field.node(2).end("TERM");
+    field.each(&[1, 3], |node| field.start(node));
+    field.must_soon(3, "volume add-brick v node3:/srv/b/new force");
+    let bricks = || field.node(3).sh("pgrep -x glusterfsd").out;
+    let ran = bricks();
+
+    field.node(2).sh("mv /var/lib/glusterd/coordination/local /run/given-up");
+    field.start(2);
+    field.until("node 2 asks", SETTLE, |field| {
+        field.gluster(3, "peer probe node2");
+        assert_eq!(bricks(), ran);
+        field.node(2).sh("glusterd coordinator keep").err.contains("takes node3:/srv/b/new out")
+    });
+    assert_eq!(field.node(2).sh("glusterd coordinator keep service --yes").exit, 0);
+    field.must_soon(2, "volume set v user.mark 1");
+    field.agree(&[1, 2, 3]).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
+    assert!(!field.must(1, "volume info v").contains("user.lost"));
+    assert_eq!(bricks(), ran);
+}
+
+#[test]
+fn nodes_without_the_note_of_their_last_change_ask_after_a_forced_quorum() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node3:/srv/b/v force");
+    field.agree(&[1, 2, 3]).unwrap();
+    field.node(3).end("TERM");
+    field.must_soon(1, "volume set all cluster.server-quorum-ratio 60");
+    for node in [1, 2] {
+        field.node(node).end("TERM");
+        assert_eq!(field.node(node).sh("rm /var/lib/glusterd/coordination/last-change").exit, 0);
+    }
+    assert_eq!(field.node(3).sh("glusterd coordinator force-new-quorum --yes").exit, 0);
+    field.start(3);
+    field.must_soon(3, "volume set v user.mark 3");
+    field.start(1);
+    field.until("node 1 asks", SETTLE, |field| {
+        field.node(1).sh("glusterd coordinator keep").err.contains("server-quorum-ratio=60")
+    });
+    assert_eq!(field.node(1).sh("glusterd coordinator keep files --yes").exit, 0);
+    assert!(field.must(3, "volume get all cluster.server-quorum-ratio").contains("60"));
+}
+
 #[test]
 fn a_restore_beside_a_damaged_note_is_asked_about() {
     for note in ["pool.info", "last-change"] {
