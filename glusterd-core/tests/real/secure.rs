@@ -355,7 +355,9 @@ fn nodes_with_and_without_encrypted_management_are_named() {
 #[test]
 fn certificates_that_have_ended_end_no_brick_while_the_service_is_away() {
     let field = Field::new(Plan { session_ttl_s: 4, ..Plan::of(Backend::Etcd, 3) });
-    let ended = "faketime -f -9d openssl req -new -x509 -key glusterfs.key -subj /CN=Former -days 2 -out ended";
+    // The command `faketime` fails if a process with its number, in any namespace, has left its semaphore behind.
+    let ended = "LD_PRELOAD=$(ls /usr/lib/*/faketime/libfaketime.so.1) FAKETIME=-9d \
+                 openssl req -new -x509 -key glusterfs.key -subj /CN=Former -days 2 -out ended";
     must(field.node(1), &format!("{FOLDER}; {CERTIFICATES}; {ended}; cat ended >> glusterfs.ca"));
     for node in [2, 3] {
         must(field.node(node), &format!("{FOLDER}; {CERTIFICATES}"));
