@@ -1,6 +1,7 @@
 //! A shared process can crash when a brick leaves it: what prevents that, and what becomes of its other bricks.
 //!
-//! Two threads free the brick's `changelog` at once if the bitrot daemon or a worker of replication is still connected to it. See docs/decisions/0175.
+//! Two threads free the brick's `changelog` at once if the bitrot daemon is still connected to it; by the source, a worker of replication
+//! does the same. See docs/decisions/0175.
 //! Facts: xlators/features/changelog/src/changelog.c:2016-2052 (v11.1).
 //!
 //! A brick that has ended stays down, since somebody may have ended it on purpose. After such a crash the stop of one brick has ended the
