@@ -36,6 +36,8 @@ const NEWER_VIEW_TIMEOUT: Duration = Duration::from_secs(5);
 const CUT_OFF_PLANS_MAX: usize = 3;
 /// Losing a leader and finding another one takes less, on every service.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
+/// A node has noticed within this time that the service is gone.
+const OUTAGE_NOTICED: Duration = Duration::from_secs(8);
 /// For commands that meet the same one on another node: see [`Operation::tries_again`].
 const COLLISION_TIMEOUT: Duration = Duration::from_secs(30);
 const COLLISION_PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -135,7 +137,7 @@ impl Engine {
         let fresh = std::array::from_fn(|_| Uuid::new_v4());
         let direct = DirectNodes(&self.nodes);
         let nodes: &dyn NodeRequests = if author.is_anybody { &direct } else { &*self.nodes };
-        let mut newest = if op.is_continuation() { None } else { self.caught_up(until).await };
+        let mut newest = self.first_view(op, until).await;
         let (mut pre_hooks, begun, mut cut_off_plans) = (PreHooksRun::default(), Instant::now(), 0);
         loop {
             let versioned = self.admitted(op, newest.take(), until).await?;
@@ -343,6 +345,24 @@ impl Engine {
                 return Err(if away.why.is_some() { unreachable(away) } else { not_ready() });
             }
         }
+    }
+
+    /// `None`: the view that this node has is the newest that can be had.
+    async fn first_view(&self, op: &dyn Operation, until: Instant) -> Option<VersionedView> {
+        if op.is_continuation() {
+            return None;
+        }
+        let newest = self.caught_up(until).await;
+        let is_silent = newest.is_none()
+            && self.store.away_for().is_none()
+            && *self.store.readiness().borrow() == Readiness::Ready;
+        if !is_silent || !matches!(op.access(), Access::Change(_)) {
+            return newest;
+        }
+        // The service may be going. A change that was sent now would have an unknown outcome, and be looked for for a minute.
+        self.store
+            .caught_up(until.saturating_duration_since(Instant::now()).min(OUTAGE_NOTICED))
+            .await
     }
 
     /// With what commands on other nodes have done. A service that cannot say is not waited for long.

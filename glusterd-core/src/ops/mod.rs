@@ -34,6 +34,7 @@ mod message;
 mod new_bricks;
 mod node;
 mod node_aliases;
+mod node_converge;
 mod node_empty_copies;
 mod node_former_bricks;
 mod node_ganesha;

@@ -1,11 +1,10 @@
-//! This node as commands see it: its bricks' directories, its processes, and how far it has converged.
+//! This node as commands see it: its bricks' directories and its processes.
 
 use super::clients::Clients;
-use super::committed::{HELD, NodeFailed};
 use super::converge::Converger;
 use super::departures::Departures;
 use super::marks::{Marks, refuse_taken};
-use super::request::{CallBrick, CallService, CheckBricks, ConvergeTo, MarkBricks, NodeRequest};
+use super::request::{CallBrick, CallService, CheckBricks, MarkBricks};
 use super::response::{BrickStatus, CheckedBricks, NodeStatus, ServiceRow};
 use super::roots::RootSettings;
 use super::service_calls::with_short_client_names;
@@ -19,7 +18,6 @@ use crate::rpc::Dict;
 use crate::rpc::brick::{BrickAnswer, BrickProc};
 use crate::store::{Store, View};
 use crate::supervise::{CallFailed, Running, Supervisor, Turns};
-use coord_api::Revision;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,9 +64,6 @@ pub(super) const CATCH_UP: Duration = Duration::from_secs(2);
 /// An event takes milliseconds, and a busy machine its time.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(10);
 
-const STALLED: &str =
-    "The disk of its working directory takes no writes. It follows once that does.";
-
 pub(super) fn no_such_volume() -> Refusal {
     Refusal::staged("no such volume")
 }
@@ -76,96 +71,6 @@ pub(super) fn no_such_volume() -> Refusal {
 impl LocalNode {
     pub(super) fn me(&self) -> NodeId {
         self.store.view().me
-    }
-
-    /// Does what is asked `first`, then waits until this node has acted on `revision` for these volumes.
-    pub(super) async fn converge(
-        &self,
-        revision: Revision,
-        volumes: &[VolumeName],
-        mut first: impl Iterator<Item = &NodeRequest>,
-        until: Instant,
-    ) -> Vec<NodeFailed> {
-        // Not with the lock in hand: whoever sets the state has the view's first.
-        let held = self.store.readiness().borrow().why_held();
-        if let Some(why) = held {
-            let is_concerned = first.next().is_some()
-                || self.store.lacks_records()
-                || self.store.followed().borrow().view.has_own_bricks(volumes);
-            return is_concerned
-                .then(|| (self.me(), format!("{HELD} {why}")))
-                .into_iter()
-                .collect();
-        }
-        for request in first {
-            if let Some(why) = Box::pin(self.respond_within(request, until)).await.failure() {
-                return vec![(self.me(), why)];
-            }
-        }
-        let mut progress = self.converger.progress();
-        let reached = progress.wait_for(|p| p.reached(revision.0, volumes));
-        let reached = tokio::select! {
-            biased;
-            reached = tokio::time::timeout_at(until, reached) => reached,
-            () = self.converger.mirror().write_clock.stalled() => return vec![(self.me(), format!("{HELD} {STALLED}"))],
-        };
-        let failed = match reached {
-            Ok(Ok(progress)) => {
-                let failure = |name| progress.failure(revision.0, name);
-                volumes.iter().filter_map(failure).map(|text| (self.me(), text)).collect()
-            }
-            _ => vec![(self.me(), "This node has not settled in time".to_owned())],
-        };
-        if failed.is_empty() {
-            self.keep_marks(volumes);
-        }
-        failed
-    }
-
-    /// Waits until view and files have taken in what other nodes have finished; not for long.
-    pub async fn catch_up(&self) {
-        let Some(versioned) = self.store.caught_up(CATCH_UP).await else { return };
-        let mut progress = self.converger.progress();
-        let written = progress.wait_for(|progress| progress.files >= versioned.view.revision);
-        let _either_way_there_is_an_answer = tokio::time::timeout(CATCH_UP, written).await;
-    }
-
-    /// As part of another node's command.
-    pub(super) async fn converge_for(
-        &self,
-        request: &ConvergeTo,
-        until: Instant,
-    ) -> Result<(), Refusal> {
-        if let Some(hooks) = request.hooks.as_ref().filter(|hooks| !hooks.is_pre_done) {
-            self.pre_hooks(&hooks.event, &hooks.pre, false).await;
-        }
-        let volumes: Vec<VolumeName> =
-            request.volumes.iter().filter_map(|name| VolumeName::parse(name)).collect();
-        let me = self.me().0;
-        let first = request.first.iter().filter(|(node, _)| *node == me).map(|(_, first)| first);
-        let failed = self.converge(Revision(request.revision), &volumes, first, until).await;
-        let has_files = self.converger.progress().borrow().files >= request.revision;
-        if let Some(hooks) = &request.hooks
-            && (failed.is_empty() || hooks.change_stays && has_files)
-        {
-            self.post_hooks(&hooks.event, &hooks.post, false);
-        }
-        let texts: Vec<String> = failed.into_iter().map(|(_, text)| text).collect();
-        if texts.is_empty() { Ok(()) } else { Err(Refusal::staged(texts.join("\n"))) }
-    }
-
-    pub(super) fn announce_growth(&self, volumes: &[(String, u32)]) {
-        for (name, version) in volumes {
-            if let Some(name) = VolumeName::parse(name) {
-                self.converger.announce_growth(&name, *version);
-            }
-        }
-    }
-
-    /// Another node says that they run: the files of what grew may still be on their way here.
-    pub(super) async fn announce_caught_up(&self, volumes: &[(String, u32)]) {
-        self.catch_up().await;
-        self.announce_growth(volumes);
     }
 
     pub(super) async fn check_bricks(&self, asked: &CheckBricks) -> Result<CheckedBricks, Refusal> {
@@ -275,7 +180,7 @@ impl LocalNode {
         self.marks.forget(volume_id).await;
     }
 
-    fn keep_marks(&self, volumes: &[VolumeName]) {
+    pub(super) fn keep_marks(&self, volumes: &[VolumeName]) {
         let view = self.store.view();
         for volume in volumes.iter().filter_map(|name| view.volumes.get(name)) {
             self.marks.has_converged(volume.id.0);

@@ -1,12 +1,14 @@
-//! A command whose node loses the coordination service while it asks others, and has it back for the commit.
+//! Commands during which a node loses the coordination service, or is held.
 
-use crate::members::{create, done, formed};
+use crate::members::{SET, create, done, formed};
 use crate::pool::Pool;
 use async_trait::async_trait;
 use glusterd_core::model::Refusal;
 use glusterd_core::ops::{Access, Commit, FindAnyFile, Operation, PlanContext};
 use glusterd_core::rpc::Dict;
+use glusterd_core::store::Readiness;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 /// Passes over a node that does not answer, as checks of bricks do, and notes in the volume whether it has.
 struct LenientCheck<'a> {
@@ -42,4 +44,57 @@ fn a_plan_whose_questions_were_cut_off_is_made_anew() {
     let check = LenientCheck { pool: &pool, is_first: AtomicBool::new(true) };
     pool.wait(pool.parts(0).engine.run(&check, &mut Dict::new())).unwrap();
     assert_eq!(pool.view(0).volume("v").unwrap().options.value("user.checked"), Some("true"));
+}
+
+/// Its outcome would be unknown, and be looked for for a minute.
+#[test]
+fn no_change_is_sent_to_a_service_that_has_just_fallen_silent() {
+    let pool = formed(3, 243);
+    done(create(&pool, 0, "v"));
+    pool.settle();
+    pool.silence(0);
+    let answer = pool.begin(
+        0,
+        SET,
+        &[("volname", "v"), ("key1", "user.a"), ("value1", "1"), ("count", "1")],
+    );
+    // Longer than a command waits for the changes of other nodes.
+    std::thread::sleep(Duration::from_secs(3));
+    pool.cut(0);
+    let refusal = answer.wait().unwrap().unwrap_err();
+    assert!(refusal.text.contains("cannot be changed now"), "{refusal:?}");
+}
+
+/// A new version of the volume `v`, which all nodes with its bricks have to act on.
+struct NextVersion;
+
+#[async_trait]
+impl Operation for NextVersion {
+    fn access(&self) -> Access {
+        Access::Change("v".to_owned())
+    }
+
+    async fn run(&self, cx: &PlanContext<'_>, _: &mut Dict) -> Result<Option<Commit>, Refusal> {
+        Ok(Some(Commit::next_version((**cx.view.volume("v").unwrap()).clone())))
+    }
+}
+
+#[test]
+fn a_node_that_is_held_during_a_command_says_why() {
+    let pool = formed(3, 244);
+    done(create(&pool, 0, "v"));
+    pool.settle();
+    let version = |pool: &Pool| pool.view(0).volume("v").unwrap().version;
+    let before = version(&pool);
+    pool.parts(1).store.set_readiness(Readiness::Comparing);
+    let note = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            pool.until("the change is made", |pool| version(pool) > before);
+            // The request to act on it is on its way.
+            std::thread::sleep(Duration::from_secs(1));
+            pool.parts(1).store.set_readiness(Readiness::held("somebody has to decide"));
+        });
+        pool.wait(pool.parts(0).engine.run(&NextVersion, &mut Dict::new())).unwrap()
+    });
+    assert!(note.contains("somebody has to decide"), "{note:?}");
 }

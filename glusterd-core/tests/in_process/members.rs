@@ -14,7 +14,7 @@ const CREATE: u32 = 4;
 const DELETE: u32 = 7;
 const START: u32 = 8;
 const STOP: u32 = 9;
-const SET: u32 = 12;
+pub const SET: u32 = 12;
 const STATUS: u32 = 27;
 
 pub fn create(pool: &Pool, at: usize, volume: &str) -> Answer {

@@ -181,6 +181,11 @@ impl Pool {
         self.end_sessions(self.view(at).me);
     }
 
+    /// The service stops answering the node, which does not know yet.
+    pub fn silence(&self, at: usize) {
+        self.mem.blackhole(self.nodes[at].client);
+    }
+
     pub fn heal(&self) {
         self.mem.heal();
     }
