@@ -91,7 +91,7 @@ pub enum CoordinatorCommand {
         /// Do it; without, it is only said who is missing, and why
         #[arg(long)]
         yes: bool,
-        /// Also if nodes that have begun apart lose bricks, a started volume, or an option on which its data depend
+        /// Also beside a store of the pool that lacks its masters, and if nodes that have begun apart lose something on which data or clients depend
         #[arg(long, requires = "yes")]
         force: bool,
     },

@@ -14,8 +14,8 @@ use super::reconcile::{
 use crate::boot::Side;
 use crate::mirror::{Changed, ChangedBesideInfo, Changes, OutOfBackup, text, volume_state};
 use crate::model::{FileState, NodeId, ReplicationSession, Status, Volume, VolumeId, VolumeName};
-use crate::store::{Edit, VersionedView, View, records};
-use coord_api::{Coordinator, CoordinatorExt, Key, ReadOpts, Result};
+use crate::store::{Edit, VersionedView, View, taken_state};
+use coord_api::{Coordinator, Key, Result};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -288,8 +288,7 @@ impl Comparison<'_> {
 
     /// The state of the files that was taken over last.
     pub(super) async fn taken(&self, key: &Key) -> Result<Option<FileState>> {
-        let (entry, _) = self.coordinator.get(key, ReadOpts::default()).await?;
-        Ok(entry.and_then(|entry| records::decode(&entry.value).ok()))
+        taken_state(&**self.coordinator, key).await
     }
 }
 

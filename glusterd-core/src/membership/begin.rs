@@ -1,19 +1,20 @@
 //! An administrator decides who begins: for a node that waits for the other nodes of its pool, and for
 //! nodes that have begun apart, which then come to the one that is asked.
 
-use super::apart::{self, ApartConfiguration};
-use super::invite::cause;
+use super::apart::{self, ApartConfiguration, MergedConfiguration};
+use super::invite::{BegunApart, cause};
 use super::join_responder::JoinResponder;
 use super::missing::{Presence, reason};
+use super::own_store::OwnStore;
 use super::visit::{Visited, visits};
-use crate::model::{Peer, PeerState, Volume, VolumeName};
+use crate::model::{Peer, PeerState};
 use crate::rpc::join::BeginReq;
-use crate::store::{Edit, Readiness, View};
-use std::collections::{BTreeMap, BTreeSet};
-
+use crate::store::{Edit, Pool, Readiness, View, taken_state};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
+use uuid::Uuid;
 
 /// Taking over what the files say takes seconds, for hundreds of volumes too.
 const BEGUN: Duration = Duration::from_secs(45);
@@ -31,6 +32,16 @@ struct Apart {
     has: ApartConfiguration,
 }
 
+/// The members without a session.
+#[derive(Default)]
+struct Absent {
+    apart: Vec<Apart>,
+    /// A line for each other one.
+    text: String,
+    /// One of those has begun apart too, and cannot be brought back.
+    has_former_member: bool,
+}
+
 impl JoinResponder {
     /// Begins the pool without those who are missing, or has those come that have begun apart; without
     /// `yes` it is only said what that would do.
@@ -39,7 +50,7 @@ impl JoinResponder {
     /// Why nothing was done, or not all of it.
     pub async fn begin(&self, asked: &BeginReq) -> Result<String, String> {
         match self.waits_for().await? {
-            Some(why) => self.begin_alone(&why, asked.is_confirmed()).await,
+            Some(why) => self.begin_alone(&why, asked).await,
             None => self.gather(asked).await,
         }
     }
@@ -65,9 +76,18 @@ impl JoinResponder {
             .to_owned())
     }
 
-    async fn begin_alone(&self, why: &str, does: bool) -> Result<String, String> {
+    async fn begin_alone(&self, why: &str, asked: &BeginReq) -> Result<String, String> {
+        if !asked.is_forced()
+            && let Some(name) = self.member_without_quorum().await
+        {
+            return Err(format!(
+                "{why}\n\nThe pool has begun already: {name} is in a store of it that lacks its masters, and this node comes to that \
+                 once they are back. If they are lost for good, run 'glusterd coordinator force-new-quorum' on {name}. If that store \
+                 is a former one, --yes --force begins the pool here all the same."
+            ));
+        }
         let volumes = self.files.volumes.len();
-        if !does {
+        if !asked.is_confirmed() {
             return Ok(format!(
                 "{why}\n\nWith --yes this node begins the pool now, with the {volumes} volume(s) of its \
                  files. The others come to it by themselves once they can; one that still has a former store says what to do. Do it on one node alone: nodes \
@@ -88,6 +108,19 @@ impl JoinResponder {
         Ok(format!("This node has come to others, who had begun the pool meanwhile.\n{others}"))
     }
 
+    /// The name of a peer that has this node as a member of its store, and cannot use that now.
+    async fn member_without_quorum(&self) -> Option<String> {
+        for Visited { peer, remote, .. } in visits(&self.host, &self.calling_end, &self.files).await
+        {
+            if let (Presence::NotReady, Some(remote)) = (&peer.presence, remote)
+                && remote.authorities(self.files.me).await.is_some_and(|it| !it.is_empty())
+            {
+                return Some(peer.name);
+            }
+        }
+        None
+    }
+
     fn came_to_others(&self) -> bool {
         self.own.as_ref().is_some_and(|own| own.has_joined())
     }
@@ -95,39 +128,22 @@ impl JoinResponder {
     async fn gather(&self, asked: &BeginReq) -> Result<String, String> {
         let versioned = self.store.versioned_view();
         let view = versioned.view.clone();
-        if self.own.is_none() {
+        let Some(own) = &self.own else {
             return Ok("This node does not wait for other nodes: nothing to do.".to_owned());
+        };
+        let Absent { apart, mut text, has_former_member } = self.absent(&**own, &view).await?;
+        if apart.is_empty() && has_former_member {
+            return Err(text + "Nothing was changed.");
         }
-        let (apart, mut text) = self.apart(&view).await;
         if apart.is_empty() {
             return Ok(format!("{text}No member has begun apart from this node: nothing to do."));
         }
-        let (mut edits, mut has_conflict, mut is_harmful) = (Vec::new(), false, false);
-        for Apart { found, has } in &apart {
-            let name = &found.peer.name;
-            let merged = apart::merge(&view, name, has);
-            let differs = if merged.text.is_empty() { "the same volumes" } else { "differences" };
-            text += &format!(
-                "{name} has begun apart from this node, with {differs}.\n{}\n",
-                merged.text
-            );
-            edits.extend(merged.edits);
-            has_conflict |= merged.has_conflict;
-            is_harmful |= merged.is_harmful;
-        }
-        for name in ambiguous(&edits) {
-            text += &format!(
-                "  volume {name}: the others have different volumes of this name; delete one of them first\n"
-            );
-            has_conflict = true;
-        }
-        for name in undecided(&view, &edits) {
-            text += &format!(
-                "  volume {name}: the others have it in different states, so neither is taken over. Run the command on one of them, whose \
-                 state of all volumes counts then; or here, first while glusterd is stopped on those whose state is not to count\n"
-            );
-            has_conflict = true;
-        }
+        let former = self.former_snapshots(versioned.pool, &apart).await;
+        let former = former.map_err(|error| format!("{error}. Please try again."))?;
+        let others = Vec::from_iter(apart.iter().map(|it| (&*it.found.peer.name, &it.has)));
+        let MergedConfiguration { text: differences, mut edits, has_conflict, is_harmful } =
+            apart::merge(&view, &others, &former);
+        text += &differences;
         if has_conflict {
             return Err(text + "Nothing was changed.");
         }
@@ -137,7 +153,6 @@ impl JoinResponder {
         if !asked.is_confirmed() {
             return Ok(text + OUTLOOK);
         }
-        let mut edits = newest(edits);
         edits.extend(own_record(&view, &apart));
         let done = self.store.commit_in_parts(versioned, &edits, BEGUN).await;
         done.map_err(|error| format!("{error}. Please try again."))?;
@@ -148,30 +163,52 @@ impl JoinResponder {
         Ok(text)
     }
 
-    /// Those who have begun apart, and a line for every other member without a session.
-    async fn apart(&self, view: &View) -> (Vec<Apart>, String) {
-        let (mut apart, mut text) = (Vec::new(), String::new());
+    async fn absent(&self, own: &dyn OwnStore, view: &View) -> Result<Absent, String> {
+        let mut absent = Absent::default();
         for mut found in visits(&self.host, &self.calling_end, view).await {
             if view.alive.contains(&found.peer.node) {
                 continue;
             }
             if let Some(remote) = &found.remote {
-                match remote.volumes(view.me).await {
-                    Ok(has) => {
-                        apart.push(Apart { found, has });
-                        continue;
+                let had_key = own.knows_key_of(found.peer.node).await;
+                if !had_key.map_err(|error| format!("{error}. Please try again."))? {
+                    match remote.volumes(view.me).await {
+                        Ok(has) => {
+                            absent.apart.push(Apart { found, has });
+                            continue;
+                        }
+                        Err(error) => found.peer.presence = Presence::OtherPool(cause(&error)),
                     }
-                    Err(error) => found.peer.presence = Presence::OtherPool(cause(&error)),
+                } else if remote.begun_apart(view.me).await == Some(BegunApart::ReadyToCome) {
+                    absent.text += &former_member(&found.peer.name);
+                    absent.has_former_member = true;
+                    continue;
                 }
             }
-            text += &format!("{}\n", reason(&found.peer));
+            absent.text += &format!("{}\n", reason(&found.peer));
         }
-        (apart, text)
+        Ok(absent)
+    }
+
+    /// The ids of the others' snapshots that were in the files with which this store has begun.
+    async fn former_snapshots(
+        &self,
+        pool: Pool,
+        apart: &[Apart],
+    ) -> coord_api::Result<BTreeSet<Uuid>> {
+        let mut former = BTreeSet::new();
+        for snapshot in apart.iter().flat_map(|it| &it.has.snapshots) {
+            let key = pool.taken(&snapshot.volume.name);
+            former.extend(taken_state(&**self.store.coordinator(), &key).await?.map(|it| it.id));
+        }
+        Ok(former)
     }
 
     async fn bring_back(&self, view: &Arc<View>, found: &Visited) -> Result<(), String> {
         let name = &found.peer.name;
-        let failed = |why: String| format!("{name} has not come: {why}. Run the command again.");
+        let failed = |why: String| {
+            format!("{name} has not come: {why}. Run the command again, which says how to go on.")
+        };
         let (Some(own), Some(remote)) = (&self.own, &found.remote) else {
             return Err(failed("it is not found any more".to_owned()));
         };
@@ -179,6 +216,14 @@ impl JoinResponder {
         let brought = remote.bring_back(&**own, view.me, &mine, name).await;
         brought.map_err(|error| failed(cause(&error)))
     }
+}
+
+/// Of a member that has had a key an address proves nothing: somebody else may have taken it while the node is away (decision 0057).
+fn former_member(name: &str) -> String {
+    format!(
+        "{name} has had a key of this store, and whoever answers at its address has begun apart. If that is the node: stop glusterd there, \
+         move coordination/local below the working directory away, start it, and run 'gluster peer probe {name}' here.\n"
+    )
 }
 
 /// Whoever begins a pool knows all names but its own: the others know that one.
@@ -189,64 +234,4 @@ fn own_record(view: &View, apart: &[Apart]) -> Option<Edit> {
     let hostnames = apart.iter().map(|other| &other.has.names).find(|names| !names.is_empty())?;
     let (id, hostnames, state) = (view.me, hostnames.clone(), PeerState::Befriended);
     Some(Edit::PutPeer(Peer { id, hostnames, state }))
-}
-
-/// Names that stand for different volumes on different nodes.
-fn ambiguous(edits: &[Edit]) -> BTreeSet<VolumeName> {
-    differing(edits, |first, other| first.id != other.id)
-}
-
-/// Volumes of which this node has no state that could count, and the others have several. A higher version is no later one, since each
-/// has counted its own changes.
-fn undecided(here: &View, edits: &[Edit]) -> BTreeSet<VolumeName> {
-    differing(edits, |first, other| {
-        !here.volumes.contains_key(&first.name) && first.id == other.id && first != other
-    })
-}
-
-/// Names of which a volume `differs` from the first one of that name.
-fn differing(edits: &[Edit], differs: impl Fn(&Volume, &Volume) -> bool) -> BTreeSet<VolumeName> {
-    let mut first = BTreeMap::new();
-    let volumes = edits.iter().filter_map(|edit| match edit {
-        Edit::PutVolume(volume) => Some(&**volume),
-        _ => None,
-    });
-    let differing = volumes.filter(|it| differs(first.entry(&it.name).or_insert(*it), it));
-    differing.map(|volume| volume.name.clone()).collect()
-}
-
-/// One edit for each volume, the one with the highest version.
-fn newest(edits: Vec<Edit>) -> Vec<Edit> {
-    let mut newest: Vec<Edit> = Vec::new();
-    for edit in edits {
-        let Edit::PutVolume(volume) = &edit else { continue };
-        let same = |known: &&mut Edit| matches!(known, Edit::PutVolume(known) if known.name == volume.name);
-        match newest.iter_mut().find(same) {
-            Some(Edit::PutVolume(known)) if known.version >= volume.version => {}
-            Some(known) => *known = edit,
-            None => newest.push(edit),
-        }
-    }
-    newest
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::model::VolumeId;
-    use crate::supervise::sample::volume;
-    use uuid::Uuid;
-
-    #[test]
-    fn different_volumes_of_one_name_are_found() {
-        let edit = |name: &str, id: u128, version: u32| {
-            let id = VolumeId(Uuid::from_u128(id));
-            Edit::PutVolume(Box::new(Volume { id, version, ..volume(name, &["/b"]) }))
-        };
-        let same = vec![edit("w", 1, 3), edit("w", 1, 5), edit("x", 2, 1)];
-        assert!(ambiguous(&same).is_empty());
-        assert_eq!(newest(same), [edit("w", 1, 5), edit("x", 2, 1)]);
-        let names = ambiguous(&[edit("w", 1, 3), edit("x", 2, 1), edit("w", 3, 3)]);
-        assert!(names.iter().map(VolumeName::as_str).eq(["w"]));
-    }
 }

@@ -113,7 +113,7 @@ impl PoolBootstrap {
 
     /// Whether a member changes the pool elsewhere, so that this node must not, though its store has a quorum.
     pub async fn is_changed_elsewhere(&self, view: &View) -> bool {
-        hold_if_moved(&self.store, &self.host, &self.calling_end, view, true).await
+        hold_if_moved(&self.store, &self.host, &self.calling_end, view).await
     }
 
     async fn come_or_begin(&self, files: &View, order: BeginOrder) -> bool {

@@ -2,13 +2,13 @@
 //! store has no quorum would split the pool if it was forced to go on as well; one that has its quorum holds still while a
 //! member changes the pool elsewhere.
 
-use super::invite::CallingEnd;
+use super::invite::{BegunApart, CallingEnd};
 use super::missing::{Presence, reason};
 use super::own_store::OwnStore;
 use super::visit::{Visited, visits, visits_of};
 use crate::host::Host;
 use crate::model::NodeId;
-use crate::store::{Freshness, HoldCause, Store, View};
+use crate::store::{Freshness, HoldCause, Pool, Store, View};
 use coord_api::Health;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,11 +31,14 @@ pub async fn gone_on(host: &Arc<dyn Host>, here: &CallingEnd, view: &View) -> Ve
         match (&peer.presence, remote) {
             (Presence::OtherService, _) => told.push(reason(&peer)),
             // A member without a quorum looks alike, but has not begun apart from this node.
-            (Presence::Begun, Some(remote)) if remote.volumes(view.me).await.is_ok() => {
+            (Presence::Begun, Some(remote))
+                if remote.begun_apart(view.me).await == Some(BegunApart::ReadyToCome) =>
+            {
                 let name = &peer.name;
                 told.push(format!(
-                    "{name} has begun the pool without this node, whose store is a former one: stop glusterd here, move \
-                     coordination/local below the working directory away and start it, and this node comes over to {name}."
+                    "{name} has begun the pool without this node. If the missing masters will not come back, this node's store is a former \
+                     one: stop glusterd here, move coordination/local below the working directory away and start it, and this node comes \
+                     over to {name}."
                 ));
             }
             _ => {}
@@ -100,7 +103,8 @@ pub async fn look_for_others(
                 // What is shown while the node is held does not follow the store.
                 let view = store.followed().borrow().view.clone();
                 if view.freshness == Freshness::Current {
-                    hold_if_moved(&store, &host, &here, &view, false).await;
+                    let found = look_for_moved(&store, &host, &here, &view, false).await;
+                    hold_if_begun_apart(&store, &*own, &view, &found).await;
                 }
                 Vec::new()
             }
@@ -118,15 +122,72 @@ pub async fn look_for_others(
     }
 }
 
-/// Holds this node while a member changes the pool elsewhere; `view` is that of the service. Whether it is held. At the start all
-/// members are asked, later those without a session: of former ones some may be left at the start.
+/// Holds a node that is alone in its store, once it finds members that have begun the pool together without it. Those go on, since
+/// `coordinator begin` brings the nodes together by a change of theirs.
+async fn hold_if_begun_apart(store: &Store, own: &dyn OwnStore, view: &View, found: &[Visited]) {
+    let is_held = store.holds().contains(&HoldCause::BegunApart);
+    if !store.is_ready_but_for(HoldCause::BegunApart) || (found.is_empty() && !is_held) {
+        return;
+    }
+    let Ok(members) = own.members().await else { return };
+    let has = |presence: Presence| found.iter().any(|it| it.peer.presence == presence);
+    // A node that is held would not let in one that waits.
+    let has_company = members.iter().any(|member| *member != view.me) || has(Presence::Waits);
+    let apart = match has_company {
+        true => None,
+        false => begun_with_others(found, view.me, store.pool()).await,
+    };
+    if let Some(name) = apart {
+        let why = format!(
+            "{name} and others have begun the pool apart from this node. Volumes go on as this node knows them, and nothing can be \
+             changed here: 'glusterd coordinator begin' on {name} shows how the nodes come together. If they will not come back, restart \
+             glusterd here."
+        );
+        if !is_held {
+            tracing::error!("{why}");
+        }
+        store.set_hold(HoldCause::BegunApart, Some(why.into()));
+    } else if is_held && (has_company || has(Presence::Begun)) {
+        // Those who are silent or have no quorum just now may have made changes, and may make more.
+        tracing::warn!("no other store of the pool takes changes any more");
+        store.set_hold(HoldCause::BegunApart, None);
+    }
+}
+
+/// The name of a member that changes the pool with others. Beside another store under their own id, as after a restore, those hold
+/// still themselves (`ops/other_stores.rs`).
+async fn begun_with_others(found: &[Visited], me: NodeId, pool: Pool) -> Option<&str> {
+    for Visited { peer, remote, .. } in found {
+        if let (Presence::Begun, Some(remote)) = (&peer.presence, remote)
+            && let Some(BegunApart::WithOthers(there)) = remote.begun_apart(me).await
+            && there != Some(pool)
+        {
+            return Some(&peer.name);
+        }
+    }
+    None
+}
+
+/// At the start: holds this node while a member changes the pool elsewhere; `view` is that of the service. Whether it is held.
 pub async fn hold_if_moved(
     store: &Store,
     host: &Arc<dyn Host>,
     here: &CallingEnd,
     view: &View,
-    is_start: bool,
 ) -> bool {
+    look_for_moved(store, host, here, view, true).await;
+    store.holds().into_iter().any(|cause| member_elsewhere(cause).is_some())
+}
+
+/// Holds this node while a member changes the pool elsewhere, and returns the members that were asked. At the start these are all, later
+/// those without a session: of former ones some may be left at the start.
+async fn look_for_moved(
+    store: &Store,
+    host: &Arc<dyn Host>,
+    here: &CallingEnd,
+    view: &View,
+    is_start: bool,
+) -> Vec<Visited> {
     let held: Vec<NodeId> = store.holds().into_iter().filter_map(member_elsewhere).collect();
     let is_meant = |node: &NodeId| {
         (is_start && held.is_empty()) || held.contains(node) || !view.alive.contains(node)
@@ -142,13 +203,14 @@ pub async fn hold_if_moved(
         tracing::warn!(%node, "it does not use another coordination service any more");
         store.set_hold(HoldCause::OtherService(*node), None);
     }
-    store.holds().into_iter().any(|cause| member_elsewhere(cause).is_some())
+    found
 }
 
 fn member_elsewhere(cause: HoldCause) -> Option<NodeId> {
     match cause {
         HoldCause::OtherService(node) => Some(node),
         HoldCause::StockMember(_)
+        | HoldCause::BegunApart
         | HoldCause::Copy
         | HoldCause::SetBack
         | HoldCause::Unreadable

@@ -6,11 +6,11 @@ use super::own_store::OwnStore;
 use crate::host::{Host, named_source};
 use crate::model::{NodeId, daemon_port};
 use crate::rpc::join::{
-    AskReq, JoinProc, JoinReq, JoinRsp, LookReq, LookRsp, NEEDS_ADMINISTRATOR, RequestRsp, TextRsp,
-    VolumesRsp,
+    AskReq, BEGUN_WITH_OTHERS, JoinProc, JoinReq, JoinRsp, LookReq, LookRsp, NEEDS_ADMINISTRATOR,
+    RequestRsp, TextRsp, VolumesRsp,
 };
 use crate::rpc::{CallError, Client, ProgramId, Xdr};
-use crate::store::View;
+use crate::store::{Pool, View};
 use bytes::Bytes;
 use coord_api::{Error, ErrorKind, Result, connect_from_root_port};
 use gluster_tls::Tls;
@@ -95,6 +95,15 @@ pub(super) async fn connect(
         Ok(client) => client.map_err(CallError::Connect),
         Err(_) => Err(CallError::Connect(std::io::ErrorKind::TimedOut.into())),
     }
+}
+
+/// What a member with another store of the pool says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BegunApart {
+    /// It is alone there, or held, and would give that store up.
+    ReadyToCome,
+    /// It changes the pool with others. If it has had a key of this node: under this id.
+    WithOthers(Option<Pool>),
 }
 
 /// A daemon like this one, found at an address.
@@ -219,6 +228,18 @@ impl RemoteDaemon {
         }
         let found = apart::read(&answer.configuration);
         found.map_err(|error| Error::none(ErrorKind::Corrupt).because(error))
+    }
+
+    /// How it has begun the pool apart from this node; `None`: it has not, or does not say so.
+    pub async fn begun_apart(&self, me: NodeId) -> Option<BegunApart> {
+        let answer: VolumesRsp = read(self.call(JoinProc::VOLUMES, me, LOOK).await).ok()?;
+        match answer.op_ret {
+            0 => Some(BegunApart::ReadyToCome),
+            BEGUN_WITH_OTHERS => {
+                Some(BegunApart::WithOthers(answer.configuration.parse().ok().map(Pool)))
+            }
+            _ => None,
+        }
     }
 
     /// The authorities of the store in which it has this node as a member: none if it has no such store, or is of a former

@@ -33,8 +33,10 @@ const NOT_FROM_ROOT: &str = "it was asked from a port that any user can take, as
                              install its build of glusterd here as well, or run the command there";
 
 /// Whether it can be written down as the name or address at which others reach this node.
-fn is_host_name(text: &str) -> bool {
-    (1..=HOST_BYTES_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
+pub(super) fn check_host_name(text: &str) -> Result<(), &'static str> {
+    let is_name = (1..=HOST_BYTES_MAX).contains(&text.len())
+        && text.bytes().all(|byte| byte.is_ascii_graphic());
+    is_name.then_some(()).ok_or("the name under which it is invited is no name of a host")
 }
 
 /// Answers for this node.
@@ -274,9 +276,7 @@ impl JoinResponder {
             self.tell_of_stranger(from);
             return Err("it is not alone and empty".to_owned());
         }
-        if !is_host_name(&asked.host) {
-            return Err("the name under which it is invited is no name of a host".to_owned());
-        }
+        check_host_name(&asked.host)?;
         // Before anybody else is waited for: whoever invites can make that last until another pool has taken this node in.
         let place = *self.store.membership().borrow();
         let carried = carried_while_alone(&self.store, place, &versioned.view.global).await;

@@ -2,17 +2,21 @@
 
 use super::apart;
 use super::invite::cause;
-use super::join_responder::{JoinResponder, NOT_BUILT_IN};
+use super::join_responder::{JoinResponder, NOT_BUILT_IN, check_host_name};
 use super::own_store::{carried_records, is_free};
+use super::second_opinion::refuse_stock;
+use super::visit::{visit_of, visits_of};
 use crate::model::NodeId;
-use crate::rpc::join::{FAILED, JoinReq, LookReq, VolumesRsp};
-use crate::store::{Freshness, Readiness, View};
+use crate::rpc::join::{BEGUN_WITH_OTHERS, FAILED, JoinReq, LookReq, VolumesRsp};
+use crate::store::{Freshness, HoldCause, Readiness, View};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// What an administrator can do about it; it is shown on the node that asks.
 const KNOWS_ASKER: &str = "this node has been in its store before, so its address proves nothing there: to give that \
                            store up, stop glusterd there, move /var/lib/glusterd/coordination/local away, and start it";
+
+const WITH_OTHERS: &str = "it has a pool with other nodes";
 
 impl JoinResponder {
     /// What this node has, for a member of its pool that has begun as well.
@@ -21,8 +25,19 @@ impl JoinResponder {
             Ok((view, asker)) => {
                 VolumesRsp { configuration: apart::write(&view, asker), ..VolumesRsp::default() }
             }
+            Err(op_errstr) if op_errstr == WITH_OTHERS => {
+                VolumesRsp { op_ret: BEGUN_WITH_OTHERS, op_errstr, ..VolumesRsp::default() }
+            }
+            Err(op_errstr) if op_errstr == KNOWS_ASKER && self.is_ready_with_others() => {
+                let configuration = self.store.pool().0.to_string();
+                VolumesRsp { op_ret: BEGUN_WITH_OTHERS, op_errstr, configuration }
+            }
             Err(op_errstr) => VolumesRsp { op_ret: FAILED, op_errstr, ..VolumesRsp::default() },
         }
+    }
+
+    fn is_ready_with_others(&self) -> bool {
+        self.is_ready() && self.store.view().alive.len() > 1
     }
 
     /// Leaves its store, in which it is alone or held. Its volumes are in the other one already, or count there as
@@ -42,7 +57,13 @@ impl JoinResponder {
                 "asked to give up its store by somebody at the address of a node that has had a key there"
             );
         }
-        let (view, _) = apart?;
+        let (view, asker) = apart?;
+        check_host_name(&asked.host)?;
+        // The short look before would pass over stock's daemon while that is kept busy.
+        let inviter = visit_of(&self.host, &self.calling_end, &view, asker).await;
+        if inviter.is_none_or(|it| it.remote.is_none()) {
+            return Err("it does not find the daemon that invites it".to_owned());
+        }
         let own = self.own.as_ref().ok_or("it has no built-in store")?;
         tracing::warn!(
             from = asked.node,
@@ -53,7 +74,9 @@ impl JoinResponder {
         own.join(&asked.invitation, &asked.host, carried).await.map_err(|error| {
             tracing::error!(%error, "this node has not come to the others");
             cause(&error)
-        })
+        })?;
+        self.store.set_hold(HoldCause::BegunApart, None);
+        Ok(())
     }
 
     /// The configuration of this node and who asks, if it is alone in its store though its pool has other members, and
@@ -70,7 +93,8 @@ impl JoinResponder {
         // keeps its store.
         let is_held = matches!(*self.store.readiness().borrow(), Readiness::Held(_))
             && self.store.holds().is_empty();
-        let has_begun = self.is_ready() || (is_held && !is_free(&there));
+        let has_begun =
+            self.store.is_ready_but_for(HoldCause::BegunApart) || (is_held && !is_free(&there));
         if !has_begun || there.freshness != Freshness::Current {
             return Err("it has no configuration that it could change now".to_owned());
         }
@@ -80,9 +104,11 @@ impl JoinResponder {
         }
         let members = own.members().await.map_err(|error| error.to_string())?;
         // Some nodes of the pool may have an older store together, and are held for it.
-        match is_held || members.iter().all(|member| *member == view.me) {
-            true => Ok((view, asker)),
-            false => Err("it has a pool with other nodes".to_owned()),
+        if !is_held && members.iter().any(|member| *member != view.me) {
+            return Err(WITH_OTHERS.to_owned());
         }
+        let found = visits_of(&self.host, &self.calling_end, &view, |node| *node == asker).await;
+        refuse_stock(&found, asker)?;
+        Ok((view, asker))
     }
 }

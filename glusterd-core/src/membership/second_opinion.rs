@@ -4,7 +4,7 @@
 use super::join_responder::JoinResponder;
 use super::missing::Presence;
 use super::own_store::OwnStore;
-use super::visit::visits;
+use super::visit::{Visited, visits};
 use crate::model::NodeId;
 use crate::rpc::join::{JoinReq, LookReq};
 use futures_util::future::join_all;
@@ -29,13 +29,8 @@ impl JoinResponder {
     ) -> Result<(), String> {
         // A peer without a quorum, which is the usual state now, takes seconds to answer.
         let found = visits(&self.host, &self.calling_end, &self.files).await;
-        // A container or a guest on that peer has its address too, and may call from a port of root's.
-        let inviter = found.iter().find(|it| Some(it.peer.node) == NodeId::parse(&asked.node));
-        if let Some(it) = inviter.filter(|it| it.peer.presence == Presence::Stock) {
-            return Err(format!(
-                "its peer {} runs stock's glusterd, which invites nobody",
-                it.peer.name
-            ));
+        if let Some(inviter) = NodeId::parse(&asked.node) {
+            refuse_stock(&found, inviter)?;
         }
         let invited: BTreeSet<String> =
             own.authorities_in(&asked.invitation).map_err(|error| error.to_string())?;
@@ -55,10 +50,24 @@ impl JoinResponder {
                 None => Ok(()),
             };
         }
+        let names = others.join(", ");
         Err(format!(
-            "it is a member of another store, says {}. Probe it from there. If that store is not to count: stop glusterd there, and \
-             move coordination/local below the working directory away",
-            others.join(", ")
+            "it is a member of another store, says {names}. If that store counts, probe it from {names}. If it is a former one, as \
+             after a move that was missed: on {names}, stop glusterd, move coordination/local below the working directory away, and \
+             start it. Then probe again"
         ))
+    }
+}
+
+/// A container or a guest on a peer has that peer's address too, and may call from a port of root's.
+///
+/// # Errors
+/// The peer that seems to call runs stock's daemon.
+pub(super) fn refuse_stock(found: &[Visited], caller: NodeId) -> Result<(), String> {
+    match found.iter().find(|it| it.peer.node == caller && it.peer.presence == Presence::Stock) {
+        Some(Visited { peer, .. }) => {
+            Err(format!("its peer {} runs stock's glusterd, which invites nobody", peer.name))
+        }
+        None => Ok(()),
     }
 }

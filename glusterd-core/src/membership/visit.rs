@@ -57,6 +57,17 @@ pub async fn visits(host: &Arc<dyn Host>, here: &CallingEnd, view: &View) -> Vec
     visits.buffered(VISITS).collect().await
 }
 
+/// The same for one of them; `None`: it is no peer.
+pub async fn visit_of(
+    host: &Arc<dyn Host>,
+    here: &CallingEnd,
+    view: &View,
+    node: NodeId,
+) -> Option<Visited> {
+    let peer = view.others().find(|peer| peer.id == node)?.clone();
+    Some(visit(host, &here.known_as_in(view), view.me, peer, VisitWait::Full).await)
+}
+
 /// The same for some of them; those that do not answer at once count as silent. A slow name service is waited for.
 pub async fn visits_of(
     host: &Arc<dyn Host>,

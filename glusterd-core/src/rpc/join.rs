@@ -7,6 +7,9 @@
 pub const FAILED: i32 = -1;
 /// Of a refusal to a node that only an administrator can let in.
 pub const NEEDS_ADMINISTRATOR: i32 = -2;
+/// Of a refusal of VOLUMES by a node that changes the pool with others. If it has had a key of the one that asks, `configuration` is
+/// the id of its pool.
+pub const BEGUN_WITH_OTHERS: i32 = -3;
 
 procedures! {
     pub JoinProc {

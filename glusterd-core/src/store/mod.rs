@@ -33,7 +33,7 @@ pub use generation::{Generation, GenerationId, LastChange, Outdated};
 pub use guard::guarded;
 pub use keys::Pool;
 pub use live::{CommitError, PoolMembership, Store};
-pub use place::pool_of;
+pub use place::{pool_of, taken_state};
 pub use reachable_peers::ReachablePeers;
 pub use readiness::{HoldCause, Readiness};
 pub use records::MemberRecord;

@@ -1,10 +1,10 @@
-//! Which pool a node belongs to, and whether it is alone there.
+//! Which pool a node belongs to, whether it is alone there, and which of its files the pool has taken over.
 
 use super::keys::{self, Pool};
 use super::live::Store;
 use super::records::{self, MemberRecord};
-use crate::model::NodeId;
-use coord_api::{Coordinator, CoordinatorExt, Entry, ReadOpts, Result, Version, if_declared};
+use crate::model::{FileState, NodeId};
+use coord_api::{Coordinator, CoordinatorExt, Entry, Key, ReadOpts, Result, Version, if_declared};
 
 /// The pool that the node belongs to in a store.
 ///
@@ -13,6 +13,15 @@ use coord_api::{Coordinator, CoordinatorExt, Entry, ReadOpts, Result, Version, i
 pub async fn pool_of(store: &dyn Coordinator, node: NodeId) -> Result<Option<Pool>> {
     let (entry, _) = if_declared(store.get(&keys::member(node), ReadOpts::default()).await)?;
     Ok(entry.and_then(|entry| records::decode::<MemberRecord>(&entry.value).ok()).map(|it| it.pool))
+}
+
+/// The state of a node's files that the pool has taken over last for a record; `key` is from [`Pool::taken`] or [`Pool::taken_options`].
+///
+/// # Errors
+/// The errors of a read from the store.
+pub async fn taken_state(store: &dyn Coordinator, key: &Key) -> Result<Option<FileState>> {
+    let (entry, _) = store.get(key, ReadOpts::default()).await?;
+    Ok(entry.and_then(|entry| records::decode(&entry.value).ok()))
 }
 
 impl Store {

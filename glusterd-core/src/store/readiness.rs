@@ -48,6 +48,8 @@ pub enum HoldCause {
     OtherService(NodeId),
     /// Members change the pool in another built-in store, or in another copy of the service.
     OtherStore,
+    /// This node is alone in its built-in store, and members have begun the pool together without it.
+    BegunApart,
     /// This member is back at stock's daemon and has changed the pool there.
     StockMember(NodeId),
     /// Another machine is this node.

@@ -85,10 +85,23 @@ pub(super) fn compressed(record: &[u8]) -> Vec<u8> {
     serde_json::to_vec(&envelope).expect("text and a number")
 }
 
-fn decompressed(record: &[u8]) -> Result<Vec<u8>, RecordError> {
+/// The same record, not compressed, and its format.
+///
+/// # Errors
+/// It is no record, has more than 16 MiB, or is compressed twice.
+pub fn plain(record: &[u8]) -> Result<(Cow<'_, [u8]>, u32), RecordError> {
+    let format = format_of(record)?;
+    if format != FORMAT_COMPRESSED {
+        return Ok((record.into(), format));
+    }
     let CompressedRecord { zlib } = serde_json::from_slice(record)?;
     let zlib = BASE64_STANDARD.decode(zlib).map_err(|_| RecordError::Compression)?;
-    decompress_to_vec_zlib_with_limit(&zlib, PLAIN_BYTES_MAX).map_err(|_| RecordError::Compression)
+    let plain = decompress_to_vec_zlib_with_limit(&zlib, PLAIN_BYTES_MAX);
+    let plain = plain.map_err(|_| RecordError::Compression)?;
+    match format_of(&plain)? {
+        FORMAT_COMPRESSED => Err(RecordError::Compression),
+        format => Ok((plain.into(), format)),
+    }
 }
 
 /// A volume that holds the pool's sweeps up to number `swept`.
@@ -119,11 +132,7 @@ pub fn decode<T: Record>(bytes: &[u8]) -> Result<T, RecordError> {
 
 /// `newest`: the highest format that is known of such records.
 fn opened<B: DeserializeOwned>(bytes: &[u8], newest: u32) -> Result<B, RecordError> {
-    let (mut bytes, mut format) = (Cow::Borrowed(bytes), format_of(bytes)?);
-    if format == FORMAT_COMPRESSED {
-        bytes = decompressed(&bytes)?.into();
-        format = format_of(&bytes)?;
-    }
+    let (bytes, format) = plain(bytes)?;
     if format > newest {
         return Err(RecordError::Newer(format));
     }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// A held node waits for others, and gives up its store for one that has begun the pool without it. Whoever has had a key
-/// there has to show it.
+/// there has to show it. Of another member an invitation is followed only while its daemon answers.
 #[test]
 fn an_address_gets_neither_volumes_nor_the_node() {
     let mut pool = formed(3, 171);
@@ -34,7 +34,8 @@ fn an_address_gets_neither_volumes_nor_the_node() {
         let left = pool.wait(responder.rejoin(&asked, from));
         let is_given = !told.configuration.is_empty();
         assert_eq!(is_given, !has_keys, "{}", told.op_errstr);
-        assert_eq!(left.is_ok(), !has_keys, "{left:?}");
-        assert_eq!(own.was_left.load(Ordering::SeqCst), !has_keys);
+        let why = if has_keys { "its address proves nothing" } else { "does not find the daemon" };
+        assert!(left.as_ref().is_err_and(|it| it.contains(why)), "{left:?}");
+        assert!(!own.was_left.load(Ordering::SeqCst));
     }
 }

@@ -121,6 +121,7 @@ fn what_data_depend_on_is_not_given_up_when_nodes_come_together() {
     field.each(&NODES, |node| begin(&field, node));
     field.must(1, "volume set a features.shard on");
     field.must(3, "volume set a auth.reject 192.0.2.1");
+    field.must(3, "volume set all cluster.server-quorum-ratio 30");
     field.heal();
     field.until("the others are found", SETTLE, |field| {
         let shown = field.node(2).sh("glusterd coordinator begin");
@@ -129,6 +130,7 @@ fn what_data_depend_on_is_not_given_up_when_nodes_come_together() {
     let done = field.node(2).sh("glusterd coordinator begin --yes");
     assert!(done.exit != 0 && done.err.contains("changes features.shard"), "{done:?}");
     assert!(done.err.contains("only on node3: auth.reject=192.0.2.1"), "{done:?}");
+    assert!(done.err.contains("changes cluster.server-quorum-ratio"), "{done:?}");
 
     field.must(2, "volume set a features.shard on");
     let done = field.node(2).sh("glusterd coordinator begin");
@@ -137,6 +139,80 @@ fn what_data_depend_on_is_not_given_up_when_nodes_come_together() {
     assert_eq!(done.exit, 0, "{done:?}");
     is_one_pool(&field);
     assert!(field.must(1, "volume info a").contains("features.shard: on"));
+    writer.end(&field.client);
+}
+
+/// Until then a node that has begun apart takes changes.
+fn is_held_soon(field: &Field, node: usize) {
+    field.until("it is held", SETTLE, |field| {
+        let done = field.gluster(node, "volume set a user.apart 1");
+        done.err.contains("and others have begun the pool apart from this node")
+    });
+}
+
+#[test]
+fn a_node_that_begins_beside_a_store_without_its_master_is_held_and_brought_back() {
+    let (field, writer) = stock(&[]);
+    let ran = bricks(&field);
+    let exchange = |node: usize| {
+        field.node(node).end("TERM");
+        field.start(node);
+    };
+    [1, 2].into_iter().for_each(exchange);
+    [1, 2].into_iter().for_each(|node| field.must_soon(node, "volume set a user.two 1"));
+    let status = |node: usize| field.node(node).sh("glusterd coordinator status").out;
+    let master = if status(1).contains("(node1:24007), leader") { 1 } else { 2 };
+    field.cut_off_from_nodes(master);
+    field.until("the store is missed", SETTLE, |_| status(3 - master).contains("Changes: refused"));
+    exchange(3);
+    let done = field.node(3).sh("glusterd coordinator begin --yes");
+    assert!(done.exit != 0 && done.err.contains("force-new-quorum"), "{done:?}");
+    let done = field.node(3).sh("glusterd coordinator begin --yes --force");
+    assert_eq!(done.exit, 0, "{done:?}");
+    field.must(3, "volume create b node3:/srv/b/b");
+    field.heal();
+    is_held_soon(&field, 3);
+    begin(&field, master);
+    is_one_pool(&field);
+    let info = field.must(3, "volume info");
+    assert!(info.contains("user.two") && info.contains("Volume Name: b"), "{info}");
+    assert_eq!(bricks(&field), ran, "bricks run on\n{}", field.logs());
+    writer.end(&field.client);
+}
+
+/// It cannot be told from a stranger who has taken the member's address.
+#[test]
+fn begin_gives_the_place_of_a_member_with_a_key_to_nobody() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create a replica 3 node{1,2,3}:/srv/b/a");
+    field.must(1, "volume start a");
+    field.mount("a");
+    let (writer, ran) = (Writer::begin(&field.client), bricks(&field));
+    let restart_without = |folder: &str| {
+        field.node(3).end("TERM");
+        assert_eq!(field.node(3).sh(&format!("rm -r /var/lib/glusterd/{folder}")).exit, 0);
+        field.start(3);
+    };
+    field.agree(&NODES).unwrap();
+    field.cut_off_from_nodes(3);
+    restart_without("coordination");
+    begin(&field, 3);
+    field.must(3, "volume create b node3:/srv/b/b");
+    field.until("node3 is missed", SETTLE, |field| field.connected(1) == 1);
+    field.heal();
+    let done = field.node(1).sh("glusterd coordinator begin --yes --force");
+    assert!(done.exit != 0 && done.err.contains("'gluster peer probe node3' here"), "{done:?}");
+    assert_eq!(field.must(1, "volume list").trim(), "a");
+    is_held_soon(&field, 3);
+
+    restart_without("coordination/local");
+    field.must_soon(1, "peer probe node3");
+    field.until("its files are compared", SETTLE, |field| {
+        field.node(3).sh("glusterd coordinator keep files --yes");
+        field.gluster(3, "volume set b user.back 1").exit == 0
+    });
+    is_one_pool(&field);
+    assert_eq!(bricks(&field), ran, "bricks run on\n{}", field.logs());
     writer.end(&field.client);
 }
 

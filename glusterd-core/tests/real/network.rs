@@ -779,4 +779,11 @@ fn a_waiting_node_follows_no_invitation_from_a_member_that_runs_stock() {
     let invite = format!("{ASK_AS_MEMBER}\nuuid = '{}'\nprint(ask(2, 1001))", uuid.trim());
     let said = must(field.node(2), &invite);
     assert!(said.contains("runs stock's glusterd, which invites nobody"), "{said}");
+
+    // Nor does one that has begun alone, and it keeps the volumes' passwords to itself.
+    assert_eq!(field.node(1).sh("glusterd coordinator begin --yes").exit, 0);
+    for call in ["volumes, 1002", "rejoin, 1003"] {
+        let said = must(field.node(2), &invite.replace("2, 1001", call));
+        assert!(said.contains("runs stock's glusterd, which invites nobody"), "{said}");
+    }
 }
