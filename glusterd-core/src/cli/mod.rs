@@ -98,7 +98,7 @@ pub use replication_workers::{REPLICATION_WORKERS, ShownWorker};
 pub use snapshot::{
     AUTO_DELETE, SNAPSHOT_SETTINGS, SnapshotLimits, auto_deleted, form as snapshot_form,
 };
-pub use status::{flag as status_flag, refuse_long_status};
+pub use status::{flag as status_flag, refuse_costly_status};
 pub use table::{CommandRow, ROWS, row};
 pub use trend::{TREND, VOLUME_TREND};
 pub use wish::WISH_VOLUME;

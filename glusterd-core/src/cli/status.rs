@@ -174,18 +174,25 @@ impl VolumeStatus {
     }
 }
 
-/// Whoever may mount a volume makes these as long as he likes, by opening files; for TCP, where nobody says who he is.
+/// Refuses the forms that can take memory without end; for TCP, where nobody says who he is.
 ///
 /// # Errors
 /// The request is for one of them.
-pub fn refuse_long_status(request: &Dict) -> Result<(), Refusal> {
-    match request.int::<u32>("cmd").unwrap_or_default() & (flag::INODE | flag::FD | flag::CALLPOOL)
-    {
-        0 => Ok(()),
-        _ => Err(Refusal::handler(
+pub fn refuse_costly_status(request: &Dict) -> Result<(), Refusal> {
+    let has = |flags: u32| request.int::<u32>("cmd").unwrap_or_default() & flags != 0;
+    // Whoever may mount a volume makes these as long as he likes, by opening files.
+    if has(flag::INODE | flag::FD | flag::CALLPOOL) {
+        return Err(Refusal::handler(
             "Open files, inodes and pending calls are shown on the nodes of the pool alone",
-        )),
+        ));
     }
+    // A service of release 10 never frees its answer (glusterfsd-mgmt.c:1579, :1642, v10.3).
+    if has(flag::LIVE) && SERVICES.into_iter().any(|service| has(service.status_flag)) {
+        return Err(Refusal::handler(
+            "The memory and the clients of a service are shown on the nodes of the pool alone",
+        ));
+    }
+    Ok(())
 }
 
 #[async_trait]

@@ -5,7 +5,7 @@
 use super::commands::{CommandDone, Commands};
 use super::dispatch::{CallResult, Program, Reject};
 use super::registry::{Connection, ConnectionPeer};
-use crate::cli::{ROWS, peers, refuse_long_status, refuse_unknown_host};
+use crate::cli::{ROWS, peers, refuse_costly_status, refuse_unknown_host};
 use crate::host::MountBroker;
 use crate::model::{Pace, Refusal, quoted};
 use crate::ops::MADE_ELSEWHERE;
@@ -64,7 +64,7 @@ impl CliProgram {
                 let checked = match from.peer() {
                     ConnectionPeer::Unix => Ok(()),
                     ConnectionPeer::Tcp(_) if CliProc(procedure) == CliProc::STATUS_VOLUME => {
-                        refuse_long_status(&request)
+                        refuse_costly_status(&request)
                             .and_then(|()| refuse_unknown_host(&view, &request))
                     }
                     ConnectionPeer::Tcp(_) => refuse_unknown_host(&view, &request),
