@@ -87,7 +87,12 @@ impl Origins {
 /// Without a pool: loopback alone is this machine.
 pub fn by_loopback(peer: SocketAddr, here: SocketAddr) -> OtherEnd {
     let (peer, here) = (canonical(peer), canonical(here));
-    if peer.ip().is_loopback() { local(peer, here) } else { Origin::Foreign.into() }
+    if peer.ip().is_loopback() {
+        return local(peer, here);
+    }
+    // A user can call the loopback address from another one of the machine, and is the same user then.
+    let user = here.ip().is_loopback().then(|| local(peer, here)).filter(|it| it.user.is_some());
+    user.unwrap_or_else(|| Origin::Foreign.into())
 }
 
 /// An IPv4 address may come in the clothes of IPv6.
@@ -257,6 +262,22 @@ mod tests {
         let far = "10.1.2.3:1023".parse().unwrap();
         let known = by_loopback(far, "10.1.2.4:24007".parse().unwrap());
         assert_eq!(known, Origin::Foreign.into());
+    }
+
+    #[tokio::test]
+    async fn a_user_is_known_whichever_address_he_calls_from() {
+        let listed = nix::ifaddrs::getifaddrs().unwrap();
+        let mut own = listed.filter_map(|it| Some(it.address?.as_sockaddr_in()?.ip()));
+        let Some(own) = own.find(|it| !it.is_loopback()) else {
+            return eprintln!("not here: an address other than loopback");
+        };
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let here = listener.local_addr().unwrap();
+        let caller = tokio::net::TcpSocket::new_v4().unwrap();
+        caller.bind((own, 0).into()).unwrap();
+        let _theirs = caller.connect(here).await.unwrap();
+        let (_ours, peer) = listener.accept().unwrap();
+        assert_eq!(by_loopback(peer, here).user, Some(nix::unistd::geteuid().as_raw()));
     }
 
     #[test]
