@@ -181,6 +181,10 @@ impl ServerConnection {
         if self.peer.hello.purpose != Purpose::Client || self.streams.len() >= STREAMS_MAX {
             return Err(io::Error::other("more streams than one connection may have"));
         }
+        // The former stream would go on uncounted.
+        if self.streams.contains_key(&id) {
+            return Err(io::Error::other("a stream has this id already"));
+        }
         let window = Arc::new(Semaphore::new(WINDOW as usize));
         if is_secret(form.prefix.space()) {
             return Err(io::Error::other("what only masters may read"));
