@@ -99,7 +99,11 @@ impl Engine {
             self.nodes.announce_growth(&commit, until).await;
         }
         let left = until.saturating_duration_since(Instant::now());
-        let after = self.store.wait_for(revision, left).await;
+        let after = tokio::select! {
+            biased;
+            after = self.store.wait_for(revision, left) => after,
+            _ = self.store.held() => None,
+        };
         if goes_back {
             let now = after.unwrap_or_else(|| self.store.versioned_view());
             let mut text = unconverged_text(&now.view, &failed);

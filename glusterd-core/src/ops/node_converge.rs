@@ -28,8 +28,7 @@ impl LocalNode {
             Vec::from_iter(is_concerned.then(|| (self.me(), format!("{HELD} {why}"))))
         };
         // Not with the lock in hand: whoever sets the state has the view's first.
-        let mut readiness = self.store.readiness();
-        let held = readiness.borrow().why_held();
+        let held = self.store.readiness().borrow().why_held();
         if let Some(why) = held {
             return as_held(why);
         }
@@ -40,13 +39,11 @@ impl LocalNode {
         }
         let mut progress = self.converger.progress();
         let reached = progress.wait_for(|p| p.reached(revision.0, volumes));
-        // A node that still compares its files may be held in the end.
-        let held =
-            async { readiness.wait_for(|it| it.why_held().is_some()).await.ok()?.why_held() };
         let reached = tokio::select! {
             biased;
             reached = tokio::time::timeout_at(until, reached) => reached,
-            Some(why) = held => return as_held(why),
+            // A node that still compares its files may be held in the end.
+            why = self.store.held() => return as_held(why),
             () = self.converger.mirror().write_clock.stalled() => return vec![(self.me(), format!("{HELD} {STALLED}"))],
         };
         let failed = match reached {

@@ -14,6 +14,13 @@ impl Store {
         reached(self.subscribe(), revision, at_most).await
     }
 
+    /// Completes with the reason once this node is held; no later view is published then.
+    pub async fn held(&self) -> String {
+        let mut readiness = self.readiness();
+        let held = readiness.wait_for(|it| it.why_held().is_some()).await;
+        held.expect("the store has the sender").why_held().unwrap_or_default()
+    }
+
     /// What the service has, at `revision` or later, whether or not this node goes by it yet.
     pub async fn followed_to(
         &self,

@@ -8,7 +8,7 @@ use glusterd_core::ops::{Access, Commit, FindAnyFile, Operation, PlanContext};
 use glusterd_core::rpc::Dict;
 use glusterd_core::store::Readiness;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Passes over a node that does not answer, as checks of bricks do, and notes in the volume whether it has.
 struct LenientCheck<'a> {
@@ -97,4 +97,26 @@ fn a_node_that_is_held_during_a_command_says_why() {
         pool.wait(pool.parts(0).engine.run(&NextVersion, &mut Dict::new())).unwrap()
     });
     assert!(note.contains("somebody has to decide"), "{note:?}");
+}
+
+/// A view with the change is never shown there.
+#[test]
+fn a_command_ends_soon_if_its_own_node_is_held_meanwhile() {
+    let pool = formed(3, 245);
+    done(create(&pool, 0, "v"));
+    pool.settle();
+    let version = |pool: &Pool| pool.view(2).volume("v").unwrap().version;
+    let before = version(&pool);
+    // The command waits for this node, until that is ready again.
+    pool.parts(1).store.set_readiness(Readiness::Comparing);
+    let begun = Instant::now();
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            pool.until("the change is made", |pool| version(pool) > before);
+            pool.parts(0).store.set_readiness(Readiness::held("somebody has to decide"));
+            pool.parts(1).store.set_readiness(Readiness::Ready);
+        });
+        pool.wait(pool.parts(0).engine.run(&NextVersion, &mut Dict::new())).unwrap()
+    });
+    assert!(begun.elapsed() < Duration::from_secs(50), "it has waited for all of its time");
 }
