@@ -201,8 +201,9 @@ impl MergedConfiguration {
                 self.has_conflict = true;
                 format!("{name} has another snapshot of this name; delete one of them first")
             }
-            // After a restore its bricks are the volume's, and deleting it would delete them.
-            None if former.contains(&theirs.id) => "it was deleted or restored here".to_owned(),
+            None if former.contains(&theirs.id) || is_restored(here, theirs) => {
+                "it was deleted or restored here".to_owned()
+            }
             None => {
                 taken.insert(&theirs.name, theirs);
                 format!("only {name} has it; it is taken over")
@@ -215,6 +216,14 @@ impl MergedConfiguration {
         self.is_harmful |= !effects.is_empty();
         effects.iter().map(|effect| format!("\n    Mind: this {effect}")).collect()
     }
+}
+
+/// Its processes would serve the volume's folders. It was restored before this store began if the other node was off then.
+fn is_restored(here: &View, snapshot: &VolumeSnapshot) -> bool {
+    here.volumes.get(snapshot.parent()).is_some_and(|volume| {
+        volume.restored_from_snap == snapshot.id
+            || snapshot.volume.bricks.iter().any(|brick| volume.has_brick_at(brick))
+    })
 }
 
 /// An indented line for each value that only the other node has.
@@ -431,5 +440,9 @@ mod tests {
         check(&[None, Some(FORMER)], "deleted or restored here", 0, false);
         check(&[one, other], "another snapshot", 0, true);
         check(&[None, one, other], "n3 has another snapshot", 1, true);
+
+        let restored = with(|it| it.restored_from_snap = one.unwrap());
+        let merged = merged(&[restored, having(one)]);
+        assert!(merged.text.contains("snapshot s: it was deleted or restored"), "{merged:?}");
     }
 }

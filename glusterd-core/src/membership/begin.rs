@@ -6,7 +6,7 @@ use super::invite::{BegunApart, cause};
 use super::join_responder::JoinResponder;
 use super::missing::{Presence, reason};
 use super::own_store::OwnStore;
-use super::visit::{Visited, visits};
+use super::visit::{Visited, visit_of, visits};
 use crate::model::{Peer, PeerState};
 use crate::rpc::join::BeginReq;
 use crate::store::{Edit, Pool, Readiness, View, taken_state};
@@ -23,6 +23,9 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 const OUTLOOK: &str = "With --yes these nodes come to this one, and its configuration counts. Bricks run on. To keep that of another node, \
                        run the command there; if that node takes no changes, make its changes here first.";
+const CONFLICT: &str = "Nothing was changed. On a node that takes no changes: stop glusterd, move coordination/local below the working \
+                        directory away, and start it. It comes to this node, and 'glusterd coordinator keep' there shows what differs, and \
+                        decides.";
 const HARMFUL: &str = "Nothing was changed. To keep what the others have, make the same changes here first, or run the command on a node of \
                        theirs that takes changes. To give it up: --yes --force.";
 
@@ -81,9 +84,10 @@ impl JoinResponder {
             && let Some(name) = self.member_without_quorum().await
         {
             return Err(format!(
-                "{why}\n\nThe pool has begun already: {name} is in a store of it that lacks its masters, and this node comes to that \
-                 once they are back. If they are lost for good, run 'glusterd coordinator force-new-quorum' on {name}. If that store \
-                 is a former one, --yes --force begins the pool here all the same."
+                "{why}\n\nThe pool has begun already: {name} is in a store of it that lacks its masters. Once they are back this \
+                 node comes to it, or says that it has to be probed. If they are lost for good, run 'glusterd coordinator \
+                 force-new-quorum' on a node that keeps its data: 'glusterd coordinator status' on {name} lists the masters. If that \
+                 store is a former one, --yes --force begins the pool here all the same."
             ));
         }
         let volumes = self.files.volumes.len();
@@ -110,9 +114,9 @@ impl JoinResponder {
 
     /// The name of a peer that has this node as a member of its store, and cannot use that now.
     async fn member_without_quorum(&self) -> Option<String> {
-        for Visited { peer, remote, .. } in visits(&self.host, &self.calling_end, &self.files).await
-        {
-            if let (Presence::NotReady, Some(remote)) = (&peer.presence, remote)
+        for node in self.bootstrap_state.not_ready() {
+            let found = visit_of(&self.host, &self.calling_end, &self.files, node).await;
+            if let Some(Visited { peer, remote: Some(remote), .. }) = found
                 && remote.authorities(self.files.me).await.is_some_and(|it| !it.is_empty())
             {
                 return Some(peer.name);
@@ -145,7 +149,7 @@ impl JoinResponder {
             apart::merge(&view, &others, &former);
         text += &differences;
         if has_conflict {
-            return Err(text + "Nothing was changed.");
+            return Err(text + CONFLICT);
         }
         if is_harmful && !asked.is_forced() {
             return Err(text + HARMFUL);

@@ -16,6 +16,7 @@ use crate::host::Host;
 use crate::model::NodeId;
 use crate::store::{Readiness, Store, VersionedView, View};
 use futures_util::future;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -38,6 +39,8 @@ pub struct BootstrapState {
     pub vote: BeginVote,
     /// Why it waits, for people; `None` when it does not.
     why: watch::Sender<Option<Arc<str>>>,
+    /// The peers whose own store did not work at the last look.
+    not_ready: Mutex<Vec<NodeId>>,
     /// Whether an administrator has told it to begin.
     told: watch::Sender<bool>,
 }
@@ -45,11 +48,15 @@ pub struct BootstrapState {
 impl BootstrapState {
     pub fn new(host: Arc<dyn Host>) -> BootstrapState {
         let (why, told) = (watch::Sender::default(), watch::Sender::default());
-        BootstrapState { vote: BeginVote::new(host), why, told }
+        BootstrapState { vote: BeginVote::new(host), why, not_ready: Mutex::default(), told }
     }
 
     pub fn why(&self) -> Option<Arc<str>> {
         self.why.borrow().clone()
+    }
+
+    pub(super) fn not_ready(&self) -> Vec<NodeId> {
+        self.not_ready.lock().clone()
     }
 
     /// Does not wait any longer.
@@ -174,6 +181,8 @@ impl PoolBootstrap {
     }
 
     fn say(&self, peers: &[PeerPresence], is_late: bool) {
+        let not_ready = peers.iter().filter(|peer| peer.presence == Presence::NotReady);
+        *self.bootstrap_state.not_ready.lock() = not_ready.map(|peer| peer.node).collect();
         let why: Arc<str> = missing::explain(peers).into();
         let is_news = self.bootstrap_state.why.send_if_modified(|said| {
             let is_news = said.as_ref() != Some(&why);

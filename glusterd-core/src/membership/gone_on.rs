@@ -2,13 +2,14 @@
 //! store has no quorum would split the pool if it was forced to go on as well; one that has its quorum holds still while a
 //! member changes the pool elsewhere.
 
+use super::apart_hold::ApartHold;
 use super::invite::{BegunApart, CallingEnd};
 use super::missing::{Presence, reason};
 use super::own_store::OwnStore;
 use super::visit::{Visited, visits, visits_of};
 use crate::host::Host;
 use crate::model::NodeId;
-use crate::store::{Freshness, HoldCause, Pool, Store, View};
+use crate::store::{Freshness, HoldCause, Store, View};
 use coord_api::Health;
 use std::sync::Arc;
 use std::time::Duration;
@@ -95,7 +96,7 @@ pub async fn look_for_others(
     host: Arc<dyn Host>,
     here: CallingEnd,
 ) {
-    let mut looks_with_all = 0;
+    let (mut looks_with_all, mut apart_hold) = (0, ApartHold::default());
     while *store.coordinator().health().borrow() != Health::Closed {
         let mut told = match own.trouble() {
             Some(_) => gone_on(&host, &here, &store.view()).await,
@@ -104,7 +105,7 @@ pub async fn look_for_others(
                 let view = store.followed().borrow().view.clone();
                 if view.freshness == Freshness::Current {
                     let found = look_for_moved(&store, &host, &here, &view, false).await;
-                    hold_if_begun_apart(&store, &*own, &view, &found).await;
+                    apart_hold.update(&store, &*own, &view, &found).await;
                 }
                 Vec::new()
             }
@@ -120,52 +121,6 @@ pub async fn look_for_others(
         store.outage_causes.set_elsewhere(&told);
         sleep(LOOK).await;
     }
-}
-
-/// Holds a node that is alone in its store, once it finds members that have begun the pool together without it. Those go on, since
-/// `coordinator begin` brings the nodes together by a change of theirs.
-async fn hold_if_begun_apart(store: &Store, own: &dyn OwnStore, view: &View, found: &[Visited]) {
-    let is_held = store.holds().contains(&HoldCause::BegunApart);
-    if !store.is_ready_but_for(HoldCause::BegunApart) || (found.is_empty() && !is_held) {
-        return;
-    }
-    let Ok(members) = own.members().await else { return };
-    let has = |presence: Presence| found.iter().any(|it| it.peer.presence == presence);
-    // A node that is held would not let in one that waits.
-    let has_company = members.iter().any(|member| *member != view.me) || has(Presence::Waits);
-    let apart = match has_company {
-        true => None,
-        false => begun_with_others(found, view.me, store.pool()).await,
-    };
-    if let Some(name) = apart {
-        let why = format!(
-            "{name} and others have begun the pool apart from this node. Volumes go on as this node knows them, and nothing can be \
-             changed here: 'glusterd coordinator begin' on {name} shows how the nodes come together. If they will not come back, restart \
-             glusterd here."
-        );
-        if !is_held {
-            tracing::error!("{why}");
-        }
-        store.set_hold(HoldCause::BegunApart, Some(why.into()));
-    } else if is_held && (has_company || has(Presence::Begun)) {
-        // Those who are silent or have no quorum just now may have made changes, and may make more.
-        tracing::warn!("no other store of the pool takes changes any more");
-        store.set_hold(HoldCause::BegunApart, None);
-    }
-}
-
-/// The name of a member that changes the pool with others. Beside another store under their own id, as after a restore, those hold
-/// still themselves (`ops/other_stores.rs`).
-async fn begun_with_others(found: &[Visited], me: NodeId, pool: Pool) -> Option<&str> {
-    for Visited { peer, remote, .. } in found {
-        if let (Presence::Begun, Some(remote)) = (&peer.presence, remote)
-            && let Some(BegunApart::WithOthers(there)) = remote.begun_apart(me).await
-            && there != Some(pool)
-        {
-            return Some(&peer.name);
-        }
-    }
-    None
 }
 
 /// At the start: holds this node while a member changes the pool elsewhere; `view` is that of the service. Whether it is held.

@@ -97,13 +97,15 @@ pub(super) async fn connect(
     }
 }
 
-/// What a member with another store of the pool says.
+/// Whether a member has begun the pool in another store than this node's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BegunApart {
     /// It is alone there, or held, and would give that store up.
     ReadyToCome,
     /// It changes the pool with others. If it has had a key of this node: under this id.
     WithOthers(Option<Pool>),
+    /// It has not, or takes no changes and does not come.
+    No,
 }
 
 /// A daemon like this one, found at an address.
@@ -230,7 +232,7 @@ impl RemoteDaemon {
         found.map_err(|error| Error::none(ErrorKind::Corrupt).because(error))
     }
 
-    /// How it has begun the pool apart from this node; `None`: it has not, or does not say so.
+    /// How it has begun the pool apart from this node; `None`: it does not answer.
     pub async fn begun_apart(&self, me: NodeId) -> Option<BegunApart> {
         let answer: VolumesRsp = read(self.call(JoinProc::VOLUMES, me, LOOK).await).ok()?;
         match answer.op_ret {
@@ -238,7 +240,7 @@ impl RemoteDaemon {
             BEGUN_WITH_OTHERS => {
                 Some(BegunApart::WithOthers(answer.configuration.parse().ok().map(Pool)))
             }
-            _ => None,
+            _ => Some(BegunApart::No),
         }
     }
 

@@ -8,6 +8,7 @@ use super::members::Members;
 use super::missing::NO_MEMBER;
 use super::own_store::{OwnStore, carried_while_alone, is_free};
 use super::own_store_return::settled_view;
+use super::visit::{refuse_stock, visits_of};
 use crate::host::{Host, OperatorEvent};
 use crate::model::{NodeId, Peer, daemon_port};
 use crate::rpc::join::{
@@ -206,6 +207,8 @@ impl JoinResponder {
         };
         is_alone()?;
         self.may_have_vote(&asked.node, from).await?;
+        let found = visits_of(&self.host, &self.calling_end, &self.files, |it| *it == candidate);
+        refuse_stock(&found.await, candidate)?;
         match self.bootstrap_state.vote.give(candidate).await {
             // The vote has waited if the node was on its way to a pool.
             Ok(given_to) if given_to == candidate => is_alone(),

@@ -2,6 +2,7 @@
 
 mod alive;
 mod apart;
+mod apart_hold;
 mod begin;
 mod bootstrap;
 mod clones;

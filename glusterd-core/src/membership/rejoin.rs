@@ -4,8 +4,7 @@ use super::apart;
 use super::invite::cause;
 use super::join_responder::{JoinResponder, NOT_BUILT_IN, check_host_name};
 use super::own_store::{carried_records, is_free};
-use super::second_opinion::refuse_stock;
-use super::visit::{visit_of, visits_of};
+use super::visit::{refuse_absent, refuse_stock, visit_of, visits_of};
 use crate::model::NodeId;
 use crate::rpc::join::{BEGUN_WITH_OTHERS, FAILED, JoinReq, LookReq, VolumesRsp};
 use crate::store::{Freshness, HoldCause, Readiness, View};
@@ -61,9 +60,8 @@ impl JoinResponder {
         check_host_name(&asked.host)?;
         // The short look before would pass over stock's daemon while that is kept busy.
         let inviter = visit_of(&self.host, &self.calling_end, &view, asker).await;
-        if inviter.is_none_or(|it| it.remote.is_none()) {
-            return Err("it does not find the daemon that invites it".to_owned());
-        }
+        refuse_stock(inviter.as_slice(), asker)?;
+        refuse_absent(inviter.as_slice(), asker)?;
         let own = self.own.as_ref().ok_or("it has no built-in store")?;
         tracing::warn!(
             from = asked.node,

@@ -2,9 +2,8 @@
 //! away. So it follows no invitation from another store than the one in which a running peer has it as a member.
 
 use super::join_responder::JoinResponder;
-use super::missing::Presence;
 use super::own_store::OwnStore;
-use super::visit::{Visited, visits};
+use super::visit::{refuse_absent, refuse_stock, visits};
 use crate::model::NodeId;
 use crate::rpc::join::{JoinReq, LookReq};
 use futures_util::future::join_all;
@@ -29,9 +28,8 @@ impl JoinResponder {
     ) -> Result<(), String> {
         // A peer without a quorum, which is the usual state now, takes seconds to answer.
         let found = visits(&self.host, &self.calling_end, &self.files).await;
-        if let Some(inviter) = NodeId::parse(&asked.node) {
-            refuse_stock(&found, inviter)?;
-        }
+        let inviter = NodeId::parse(&asked.node).ok_or("it does not say its uuid")?;
+        refuse_stock(&found, inviter)?;
         let invited: BTreeSet<String> =
             own.authorities_in(&asked.invitation).map_err(|error| error.to_string())?;
         let opinions = found.iter().map(async |found| {
@@ -47,7 +45,7 @@ impl JoinResponder {
                 Some((name, _)) => Err(format!(
                     "its peer {name} runs, and has not said which store it is in. Try again"
                 )),
-                None => Ok(()),
+                None => refuse_absent(&found, inviter),
             };
         }
         let names = others.join(", ");
@@ -56,18 +54,5 @@ impl JoinResponder {
              after a move that was missed: on {names}, stop glusterd, move coordination/local below the working directory away, and \
              start it. Then probe again"
         ))
-    }
-}
-
-/// A container or a guest on a peer has that peer's address too, and may call from a port of root's.
-///
-/// # Errors
-/// The peer that seems to call runs stock's daemon.
-pub(super) fn refuse_stock(found: &[Visited], caller: NodeId) -> Result<(), String> {
-    match found.iter().find(|it| it.peer.node == caller && it.peer.presence == Presence::Stock) {
-        Some(Visited { peer, .. }) => {
-            Err(format!("its peer {} runs stock's glusterd, which invites nobody", peer.name))
-        }
-        None => Ok(()),
     }
 }

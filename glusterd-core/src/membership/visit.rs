@@ -80,6 +80,35 @@ pub async fn visits_of(
     visits.buffered(VISITS).collect().await
 }
 
+/// The daemon that invites is up. Stock's may be stopped, or be kept busy by a container that speaks for it.
+///
+/// # Errors
+/// No daemon answers for the peer that seems to invite.
+pub(super) fn refuse_absent(found: &[Visited], inviter: NodeId) -> Result<(), String> {
+    let is_absent = |it: &&Visited| {
+        it.peer.node == inviter && matches!(it.peer.presence, Presence::Silent | Presence::Refused)
+    };
+    match found.iter().find(is_absent) {
+        Some(Visited { peer, .. }) => {
+            Err(format!("it does not find the daemon of {}, which invites it", peer.name))
+        }
+        None => Ok(()),
+    }
+}
+
+/// A container or a guest on a peer has that peer's address too, and may call from a port of root's.
+///
+/// # Errors
+/// The peer that seems to call runs stock's daemon.
+pub(super) fn refuse_stock(found: &[Visited], caller: NodeId) -> Result<(), String> {
+    match found.iter().find(|it| it.peer.node == caller && it.peer.presence == Presence::Stock) {
+        Some(Visited { peer, .. }) => {
+            Err(format!("its peer {} runs stock's glusterd, which invites nobody", peer.name))
+        }
+        None => Ok(()),
+    }
+}
+
 /// By the first of its names that leads to it, or as it is by the first one.
 async fn visit(
     host: &Arc<dyn Host>,

@@ -686,6 +686,21 @@ fn a_strangers_question_crashes_no_helper_daemon() {
     must(&field.client, ask);
     assert!(field.must(1, "volume status v quotad mem").contains("Arena"));
     assert_eq!(quotad(), before);
+
+    // Nor does it grow: on 10 it keeps each of its answers.
+    let resident_kib = || -> u64 {
+        let line = format!("awk '/VmRSS/ {{ print $2 }}' /proc/{}/status", before.trim());
+        field.node(1).sh(&line).out.trim().parse().unwrap()
+    };
+    let first = resident_kib();
+    let ask = "to = connect('node1')
+for _ in range(300):
+    to.sendall(record(CLI, 27, text(pairs(cmd=0x2101, volname='v'))))
+    assert answer(to)
+";
+    must(&field.client, ask);
+    let last = resident_kib();
+    assert!(last < first + 1024, "from {first} to {last} KiB");
 }
 
 /// Both the look at a connection's first bytes and the wait for its first record have a limit.
@@ -777,13 +792,18 @@ fn a_waiting_node_follows_no_invitation_from_a_member_that_runs_stock() {
     field.node(1).end("TERM");
     field.start(1);
     let invite = format!("{ASK_AS_MEMBER}\nuuid = '{}'\nprint(ask(2, 1001))", uuid.trim());
-    let said = must(field.node(2), &invite);
-    assert!(said.contains("runs stock's glusterd, which invites nobody"), "{said}");
+    let is_refused = |call: &str, why: &str| {
+        let said = must(field.node(2), &invite.replace("2, 1001", call));
+        assert!(said.contains(why), "{call}: {said}");
+    };
+    let stock = "runs stock's glusterd, which invites nobody";
+    is_refused("2, 1001", stock);
+    is_refused("vote, 1002", stock);
 
     // Nor does one that has begun alone, and it keeps the volumes' passwords to itself.
     assert_eq!(field.node(1).sh("glusterd coordinator begin --yes").exit, 0);
-    for call in ["volumes, 1002", "rejoin, 1003"] {
-        let said = must(field.node(2), &invite.replace("2, 1001", call));
-        assert!(said.contains("runs stock's glusterd, which invites nobody"), "{said}");
-    }
+    is_refused("volumes, 1003", stock);
+    is_refused("rejoin, 1004", stock);
+    field.node(2).end("TERM");
+    is_refused("rejoin, 1005", "does not find the daemon of node2");
 }
