@@ -21,6 +21,7 @@ use crate::transport::credentials::NodeCredentials;
 use crate::transport::keys::{KEY_FILE, NodeKey};
 use async_trait::async_trait;
 use coord_api::{Backend, Coordinator, Error, ErrorKind, OpenOpts, Result};
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -165,7 +166,13 @@ impl LocalStore {
     }
 }
 
-async fn open_directory(config: &LocalConfig) -> Result<StoreRoute> {
+/// Boxed, since each crate that awaits an `async fn` compiles it again with all that it awaits: here that is the whole of Raft.
+#[inline(never)]
+fn open_directory(config: &LocalConfig) -> BoxFuture<'_, Result<StoreRoute>> {
+    Box::pin(route_of_directory(config))
+}
+
+async fn route_of_directory(config: &LocalConfig) -> Result<StoreRoute> {
     finish_exchange(config).await?;
     let cluster_end = NextStore::for_dir(config.dir.clone());
     let Some(pool) = pool_elsewhere(config)? else {

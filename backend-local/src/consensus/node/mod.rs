@@ -33,6 +33,7 @@ use crate::consensus::session_deadlines::SessionDeadlines;
 use crate::consensus::state_machine::{Raft, StateMachine};
 use crate::consensus::voting::Voting;
 use coord_api::{Error, ErrorKind, Health, Result};
+use futures_util::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::Fatal;
 use parking_lot::Mutex;
@@ -92,7 +93,16 @@ impl RaftNode {
     ///
     /// # Errors
     /// `Unavailable` while another process has the directory, `Corrupt`, `StorageFull`.
-    pub async fn open(
+    // Boxed, so that Raft is not compiled again in each crate that awaits this.
+    #[inline(never)]
+    pub fn open(
+        config: &MemberConfig,
+        transport: Arc<dyn PeerTransport>,
+    ) -> BoxFuture<'_, Result<Arc<RaftNode>>> {
+        Box::pin(RaftNode::open_in_own_runtime(config, transport))
+    }
+
+    async fn open_in_own_runtime(
         config: &MemberConfig,
         transport: Arc<dyn PeerTransport>,
     ) -> Result<Arc<RaftNode>> {
