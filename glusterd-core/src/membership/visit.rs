@@ -109,7 +109,7 @@ pub(super) fn refuse_stock(found: &[Visited], caller: NodeId) -> Result<(), Stri
     }
 }
 
-/// By the first of its names that leads to it, or as it is by the first one.
+/// By the first of its names that leads to it; else by one that leads to stock's daemon, or as it is by the first one.
 async fn visit(
     host: &Arc<dyn Host>,
     here: &CallingEnd,
@@ -128,7 +128,9 @@ async fn visit(
         if found.remote.is_some() || is_elsewhere {
             return found;
         }
-        first.get_or_insert(found);
+        if first.is_none() || found.peer.presence == Presence::Stock {
+            first = Some(found);
+        }
     }
     first.unwrap_or_else(|| {
         let (node, name) = (peer.id, peer.id.to_string());

@@ -40,12 +40,22 @@ fn outcome(view: &View, commit: Commit, mut failed: Vec<NodeFailed>) -> Result<S
     Ok(format!("{text}\n{MADE_ELSEWHERE}"))
 }
 
-/// A node that cannot read a record does not know whether a change concerns it.
-fn drop_unconcerned(failed: &mut Vec<NodeFailed>, change: &CommittedChange<'_>, views: [&View; 2]) {
+/// A node that cannot read a record does not know whether a change concerns it. If this node is held, neither view has the `edits`.
+fn drop_unconcerned(
+    failed: &mut Vec<NodeFailed>,
+    change: &CommittedChange<'_>,
+    views: [&View; 2],
+    edits: &[Edit],
+) {
     let volumes = || {
-        views
+        let shown = views
             .iter()
-            .flat_map(|view| change.volumes.iter().filter_map(|it| view.any_volume(it.as_str())))
+            .flat_map(|view| change.volumes.iter().filter_map(|it| view.any_volume(it.as_str())));
+        let written = edits.iter().filter_map(|edit| match edit {
+            Edit::PutVolume(volume) if change.volumes.contains(&volume.name) => Some(&**volume),
+            _ => None,
+        });
+        shown.map(|it| &**it).chain(written)
     };
     failed.retain(|(node, text)| {
         !text.starts_with(HELD)
@@ -83,7 +93,7 @@ impl Engine {
             stays: commit.if_failed.is_empty(),
         };
         let mut failed = self.nodes.converge(&change, until).await;
-        drop_unconcerned(&mut failed, &change, [&before.view, &self.store.view()]);
+        drop_unconcerned(&mut failed, &change, [&before.view, &self.store.view()], &commit.edits);
         let down = match &commit.new_bricks {
             Some(new) if !failed.is_empty() => self.nodes.down_bricks(new, until).await,
             _ => None,

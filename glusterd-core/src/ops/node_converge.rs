@@ -16,21 +16,16 @@ impl LocalNode {
         &self,
         revision: Revision,
         volumes: &[VolumeName],
-        first: impl Iterator<Item = &NodeRequest>,
+        mut first: impl Iterator<Item = &NodeRequest>,
         until: Instant,
     ) -> Vec<NodeFailed> {
-        let first = Vec::from_iter(first);
-        let is_asked = !first.is_empty();
-        let as_held = |why: String| {
-            let is_concerned = is_asked
-                || self.store.lacks_records()
-                || self.store.followed().borrow().view.has_own_bricks(volumes);
-            Vec::from_iter(is_concerned.then(|| (self.me(), format!("{HELD} {why}"))))
-        };
         // Not with the lock in hand: whoever sets the state has the view's first.
         let held = self.store.readiness().borrow().why_held();
         if let Some(why) = held {
-            return as_held(why);
+            let is_concerned = first.next().is_some()
+                || self.store.lacks_records()
+                || self.store.followed().borrow().view.has_own_bricks(volumes);
+            return Vec::from_iter(is_concerned.then(|| (self.me(), format!("{HELD} {why}"))));
         }
         for request in first {
             if let Some(why) = Box::pin(self.respond_within(request, until)).await.failure() {
@@ -42,8 +37,9 @@ impl LocalNode {
         let reached = tokio::select! {
             biased;
             reached = tokio::time::timeout_at(until, reached) => reached,
-            // A node that still compares its files may be held in the end.
-            why = self.store.held() => return as_held(why),
+            // A node that still compares its files may be held in the end. It may not have the change yet, so whoever has made
+            // that judges whether it is concerned.
+            why = self.store.held() => return vec![(self.me(), format!("{HELD} {why}"))],
             () = self.converger.mirror().write_clock.stalled() => return vec![(self.me(), format!("{HELD} {STALLED}"))],
         };
         let failed = match reached {
