@@ -325,7 +325,7 @@ mod tests {
 
     #[test]
     fn a_short_answer_takes_no_memory_without_end() {
-        let huge = with(|it| it.options.set("user.a", &"a".repeat(15 << 20)));
+        let huge = with(|it| it.options.set("user.a", "a".repeat(15 << 20)));
         let mut sent: ConfigurationText = serde_json::from_str(&write(&huge, sample::ME)).unwrap();
         sent.volumes = vec![sent.volumes[0].clone(); 5];
         let text = serde_json::to_string(&sent).unwrap();
