@@ -394,9 +394,18 @@ async fn the_only_master_begins_anew_when_its_store_is_emptied() {
     let mut pool = Pool::start(1).await;
     declare(&pool.handle(0)).await;
     pool.store(0).snapshot().await.unwrap();
+    // A founder records its address a moment after its start.
+    let deadline = Instant::now() + SOON;
+    while pool.masters(1).await[0].address.is_empty() {
+        assert!(Instant::now() < deadline, "n0 has not recorded its address");
+        tokio::time::sleep(Duration::from_millis(30)).await;
+    }
+    let address = pool.addresses[0].clone();
     pool.stop(0).await;
     std::fs::write(pool.dir.path().join("n0/store.redb"), "").unwrap();
-    pool.open(0, "127.0.0.1:0").await;
+    // As the daemon, it knows its address, and so that it is the master that its file `pool` may name by now.
+    let config = LocalConfig { address: address.clone(), ..pool.config(0, &address) };
+    pool.stores[0] = Some(LocalStore::open(&config).await.unwrap());
     pool.grow().await;
     declare(&pool.handle(1)).await;
     put(&pool.handle(1), "a", "1").await;
