@@ -111,13 +111,16 @@ impl Engine {
         let left = until.saturating_duration_since(Instant::now());
         let after = tokio::select! {
             biased;
-            after = self.store.wait_for(revision, left) => after,
-            _ = self.store.held() => None,
+            _ = self.store.wait_for(revision, left) => Ok(()),
+            why = self.store.held() => Err(why),
         };
         if goes_back {
-            let now = after.unwrap_or_else(|| self.store.versioned_view());
-            let mut text = unconverged_text(&now.view, &failed);
-            if let Err(why) = self.take_back(author, now, &commit, until).await {
+            let mut text = unconverged_text(&self.store.view(), &failed);
+            let taken_back = match after {
+                Ok(()) => self.take_back(author, revision, &commit, until).await,
+                held => held,
+            };
+            if let Err(why) = taken_back {
                 tracing::warn!(why, "a change that a node could not carry out is not taken back");
                 text += &not_taken_back(&why);
             }
@@ -135,14 +138,18 @@ impl Engine {
         last.and(outcome(&before.view, commit, failed))
     }
 
-    /// Commits the plan's way back. The error says why the change stays, or may stay.
+    /// Commits the plan's way back from the change at revision `made`. The error says why the change stays, or may stay.
     async fn take_back(
         &self,
         author: &ChangeAuthor,
-        mut now: VersionedView,
+        made: Revision,
         commit: &Commit,
         until: Instant,
     ) -> Result<(), String> {
+        let mut now = self.store.versioned_view();
+        if now.view.revision < made.0 {
+            return Err("this node has not heard of it from the coordination service".to_owned());
+        }
         let command = format!("{} (taken back: a node could not do it)", author.command);
         let author = ChangeAuthor { command, ..author.clone() };
         let mut attempts = 0;

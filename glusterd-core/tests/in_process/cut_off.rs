@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use glusterd_core::model::Refusal;
 use glusterd_core::ops::{Access, Commit, FindAnyFile, Operation, PlanContext};
 use glusterd_core::rpc::Dict;
-use glusterd_core::store::Readiness;
+use glusterd_core::store::{Edit, Readiness};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -119,4 +119,39 @@ fn a_command_ends_soon_if_its_own_node_is_held_meanwhile() {
         pool.wait(pool.parts(0).engine.run(&NextVersion, &mut Dict::new())).unwrap()
     });
     assert!(begun.elapsed() < Duration::from_secs(50), "it has waited for all of its time");
+}
+
+/// A new version with a way back, which the node that has the command is not shown.
+struct UnseenVersion<'a>(&'a Pool);
+
+#[async_trait]
+impl Operation for UnseenVersion<'_> {
+    fn access(&self) -> Access {
+        Access::Change("v".to_owned())
+    }
+
+    async fn run(&self, cx: &PlanContext<'_>, _: &mut Dict) -> Result<Option<Commit>, Refusal> {
+        self.0.parts(0).store.set_readiness(Readiness::Comparing);
+        let volume = (**cx.view.volume("v").unwrap()).clone();
+        let if_failed = vec![Edit::PutVolume(Box::new(volume.clone()))];
+        Ok(Some(Commit { if_failed, ..Commit::next_version(volume) }))
+    }
+}
+
+/// The former build said that somebody had made another change since.
+#[test]
+fn a_node_that_is_held_says_why_it_cannot_take_a_change_back() {
+    let pool = formed(3, 246);
+    done(create(&pool, 0, "v"));
+    pool.settle();
+    let version = |pool: &Pool| pool.view(2).volume("v").unwrap().version;
+    let before = version(&pool);
+    let refusal = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            pool.until("the change is made", |pool| version(pool) > before);
+            pool.parts(0).store.set_readiness(Readiness::held("somebody has to decide"));
+        });
+        pool.wait(pool.parts(0).engine.run(&UnseenVersion(&pool), &mut Dict::new())).unwrap_err()
+    });
+    assert!(refusal.text.contains("taken back (somebody has to decide"), "{refusal:?}");
 }
