@@ -23,6 +23,7 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 const OUTLOOK: &str = "With --yes these nodes come to this one, and its configuration counts. Bricks run on. To keep that of another node, \
                        run the command there; if that node takes no changes, make its changes here first.";
+const AGAIN: &str = "Run the command again, which says how to go on.";
 const CONFLICT: &str = "Nothing was changed. On a node that takes no changes: stop glusterd, move coordination/local below the working \
                         directory away, and start it. It comes to this node, and 'glusterd coordinator keep' there shows what differs, and \
                         decides.";
@@ -81,7 +82,7 @@ impl JoinResponder {
 
     async fn begin_alone(&self, why: &str, asked: &BeginReq) -> Result<String, String> {
         if !asked.is_forced()
-            && let Some(name) = self.member_without_quorum().await
+            && let Some(name) = self.member_without_quorum().await?
         {
             return Err(format!(
                 "{why}\n\nThe pool has begun already: {name} is in a store of it that lacks its masters. Once they are back this \
@@ -113,16 +114,25 @@ impl JoinResponder {
     }
 
     /// The name of a peer that has this node as a member of its store, and cannot use that now.
-    async fn member_without_quorum(&self) -> Option<String> {
+    ///
+    /// # Errors
+    /// A peer whose store does not work is reached, and does not say whose store that is.
+    async fn member_without_quorum(&self) -> Result<Option<String>, String> {
         for node in self.bootstrap_state.not_ready() {
             let found = visit_of(&self.host, &self.calling_end, &self.files, node).await;
-            if let Some(Visited { peer, remote: Some(remote), .. }) = found
-                && remote.authorities(self.files.me).await.is_some_and(|it| !it.is_empty())
-            {
-                return Some(peer.name);
+            let Some(Visited { peer, remote: Some(remote), .. }) = found else { continue };
+            match remote.authorities(self.files.me).await {
+                Some(authorities) if authorities.is_empty() => {}
+                Some(_) => return Ok(Some(peer.name)),
+                None => {
+                    return Err(format!(
+                        "{} does not say whether the pool has begun there. Please try again; --yes --force begins it here all the same.",
+                        peer.name
+                    ));
+                }
             }
         }
-        None
+        Ok(None)
     }
 
     fn came_to_others(&self) -> bool {
@@ -210,15 +220,16 @@ impl JoinResponder {
 
     async fn bring_back(&self, view: &Arc<View>, found: &Visited) -> Result<(), String> {
         let name = &found.peer.name;
-        let failed = |why: String| {
-            format!("{name} has not come: {why}. Run the command again, which says how to go on.")
-        };
+        let failed = |why: String| format!("{name} has not come: {why}. {AGAIN}");
         let (Some(own), Some(remote)) = (&self.own, &found.remote) else {
             return Err(failed("it is not found any more".to_owned()));
         };
         let mine = self.address_towards(remote.at).await.map_err(failed)?;
         let brought = remote.bring_back(&**own, view.me, &mine, name).await;
-        brought.map_err(|error| failed(cause(&error)))
+        brought.map_err(|error| match error.is_unknown() {
+            true => format!("{name} may have come: {}. {AGAIN}", cause(&error)),
+            false => failed(cause(&error)),
+        })
     }
 }
 
