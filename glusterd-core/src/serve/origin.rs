@@ -268,9 +268,7 @@ mod tests {
     async fn a_user_is_known_whichever_address_he_calls_from() {
         let listed = nix::ifaddrs::getifaddrs().unwrap();
         let mut own = listed.filter_map(|it| Some(it.address?.as_sockaddr_in()?.ip()));
-        let Some(own) = own.find(|it| !it.is_loopback()) else {
-            return eprintln!("not here: an address other than loopback");
-        };
+        let own = own.find(|it| !it.is_loopback()).expect("an address other than loopback");
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let here = listener.local_addr().unwrap();
         let caller = tokio::net::TcpSocket::new_v4().unwrap();
