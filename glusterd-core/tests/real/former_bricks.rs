@@ -37,11 +37,9 @@ pub fn with_mounted(create: &str) -> Field {
 /// What the script prints in a mount of `v` that has nothing in its caches. It has to succeed.
 #[track_caller]
 pub fn in_new_mount(field: &Field, script: &str) -> String {
-    let done = field.client.sh(&format!(
+    field.must_mount(&format!(
         "umount /mnt/m; mount -t glusterfs node1:/v /mnt/m && mountpoint -q /mnt/m && (cd /mnt/m && {script}) && umount /mnt/m"
-    ));
-    assert_eq!(done.exit, 0, "{script}: {done:?}");
-    done.out
+    ))
 }
 
 pub fn delete(field: &Field) {

@@ -416,8 +416,21 @@ impl Field {
              echo x > /mnt/m/probe && cat /mnt/m/probe",
             others.join(":")
         );
-        let done = self.client.sh(&script);
-        assert_eq!(done.out, "x\n", "{done:?}\n{}", self.logs());
+        assert_eq!(self.must_mount(&script), "x\n");
+    }
+
+    /// Runs a script on the client that mounts at /mnt/m, and returns its output. It has to work; the mount's log says why it has not.
+    pub fn must_mount(&self, script: &str) -> String {
+        let begun = Instant::now();
+        let done = self.client.sh(script);
+        if done.exit != 0 {
+            let took = begun.elapsed();
+            let log = self.client.sh(
+                r"grep -vE '^\[[^]]*\] I |^ *[0-9]+: ' /var/log/glusterfs/mnt-m.log | tail -n 30",
+            );
+            panic!("{script}, after {took:?}: {done:?}\n{}--- mount\n{}", self.logs(), log.out);
+        }
+        done.out
     }
 }
 
