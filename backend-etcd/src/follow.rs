@@ -107,7 +107,7 @@ impl EtcdWatch {
         let (from, end) = self.core.layout.range(&Prefix::all(&self.space));
         let options = WatchOptions::new()
             .with_range(end)
-            .with_start_revision(raw(start.0) + 1)
+            .with_start_revision(raw(start.0).saturating_add(1))
             .with_fragment();
         let mut client = connection.leading.watch_client().max_decoding_message_size(ANSWER_MAX);
         let opening = async {
@@ -284,7 +284,7 @@ async fn look(core: Arc<EtcdCore>, space: Space, base: Revision) -> Result<Proof
         .with_range(end)
         .with_keys_only()
         .with_limit(1)
-        .with_min_mod_revision(raw(base.0) + 1);
+        .with_min_mod_revision(raw(base.0).saturating_add(1));
     let get = TxnOp::get(start, Some(options));
     let txn = etcd_client::Txn::new().when(core.same_cluster()).and_then([get]);
     let answer = core.pool.txn(CallKind::Read, core.deadline(None), &txn).await?.0;

@@ -110,7 +110,8 @@ async fn grant(core: &EtcdCore, ttl: Duration) -> Result<(i64, Duration, Request
             let asked = RequestTime::now();
             let granted =
                 client.lease_grant(seconds, Some(options)).await.map_err(AttemptError::from)?;
-            let ttl = Duration::from_secs(granted.ttl().unsigned_abs());
+            // A longer one could not be added to a time.
+            let ttl = Duration::from_secs(granted.ttl().unsigned_abs().min(u32::MAX.into()));
             Ok((granted.id(), ttl, asked))
         })
         .await

@@ -271,7 +271,7 @@ fn place(k: usize, old: usize, new: usize) -> usize {
 /// With ids that no brick of the volume has had while a higher one exists.
 fn new_bricks(volume: &Volume, placed: &[PlacedBrick]) -> Vec<Brick> {
     let prefix = format!("{}-client-", volume.name);
-    let number = |brick: &Brick| brick.id.strip_prefix(&prefix)?.parse::<u64>().ok();
+    let number = |brick: &Brick| brick.id.strip_prefix(&prefix)?.parse::<u32>().ok().map(u64::from);
     let first = volume.bricks.iter().filter_map(number).max().map_or(0, |max| max + 1);
     placed.iter().zip(first..).map(|(placed, n)| placed.brick(format!("{prefix}{n}"))).collect()
 }

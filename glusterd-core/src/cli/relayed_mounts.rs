@@ -41,7 +41,7 @@ fn serve_each_mount(
     counts: &BTreeMap<NodeId, MountConnections>,
     mounts: &BTreeMap<NodeId, MountsByBrick>,
 ) -> bool {
-    let at_daemons: usize = counts.values().map(|it| it.at_daemon).sum();
+    let at_daemons = counts.values().map(|it| it.at_daemon).fold(0, usize::saturating_add);
     mounts.iter().all(|(node, bricks)| {
         let count = |path| counts.get(node)?.at_bricks.get(path);
         bricks.keys().all(|path| count(path).is_some_and(|count| *count <= at_daemons))

@@ -171,7 +171,7 @@ fn described(health: &PoolHealth) -> String {
     if health.at == 0 && health.findings.is_empty() {
         return "Nobody has looked yet: it takes some seconds after the start\n".to_owned();
     }
-    let mut text = match health.findings.len() + health.more {
+    let mut text = match health.findings.len().saturating_add(health.more) {
         0 => "Nothing is wrong\n".to_owned(),
         1 => "1 finding\n".to_owned(),
         count => format!("{count} findings\n"),

@@ -176,10 +176,11 @@ fn nobody_heals(summary: &str) -> bool {
     let sum = |name: &str| -> u64 {
         let begin = format!("<{name}>");
         let counts = summary.split(&begin).skip(1);
-        counts.filter_map(|rest| rest.split_once('<')?.0.parse::<u64>().ok()).sum()
+        counts.filter_map(|rest| rest.split_once('<')?.0.parse().ok()).fold(0, u64::saturating_add)
     };
     sum("numberOfEntriesInSplitBrain") > 0
-        && sum("numberOfEntriesInHealPending") + sum("numberOfEntriesPossiblyHealing") == 0
+        && sum("numberOfEntriesInHealPending") == 0
+        && sum("numberOfEntriesPossiblyHealing") == 0
 }
 
 #[cfg(test)]

@@ -55,6 +55,9 @@ impl Relocation {
     ) -> anyhow::Result<CommandAnswer> {
         let text = load(file).with_context(|| file.display().to_string())?;
         let mut records = Records::from_json(&text).with_context(|| file.display().to_string())?;
+        if let Err(why) = records.check_counters() {
+            bail!("{} is damaged: {why}. Nothing was changed.", file.display());
+        }
         let nodes = records.nodes();
         let noted = noted_node(&machine(&self.settings)).await;
         let is_own_pool = noted_pool(&machine(&self.settings)).await == Some(records.pool);

@@ -171,7 +171,7 @@ struct ClockDifference {
 impl ClockDifference {
     /// A message that was written at `at` there has come at `now` here.
     fn hear(&mut self, at: u64, now: u64) {
-        let ahead = now.cast_signed() - at.cast_signed();
+        let ahead = now.cast_signed().saturating_sub_unsigned(at);
         let is_confirmed = self.last.is_some_and(|last| last.abs_diff(ahead) <= 1);
         // Within a second it is the same difference: a report is not written anew for it.
         if is_confirmed && self.stated.abs_diff(ahead) > 1 {

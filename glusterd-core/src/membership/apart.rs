@@ -65,9 +65,13 @@ pub fn read(text: &str) -> Result<ApartConfiguration, String> {
     }
     let volume = |record: &String| {
         let (volume, _) = records::decode_volume(record.as_bytes()).map_err(|e| e.to_string())?;
-        Ok((volume.name.clone(), Arc::new(volume)))
+        volume.check_counters().map(|()| (volume.name.clone(), Arc::new(volume)))
     };
-    let snapshot = |record: &String| records::decode(record.as_bytes()).map_err(|e| e.to_string());
+    let snapshot = |record: &String| {
+        let snapshot: VolumeSnapshot =
+            records::decode(record.as_bytes()).map_err(|e| e.to_string())?;
+        snapshot.volume.check_counters().map(|()| snapshot)
+    };
     let volumes = volumes.iter().map(volume).collect::<Result<_, String>>()?;
     let snapshots = snapshots.iter().map(snapshot).collect::<Result<_, String>>()?;
     Ok(ApartConfiguration { volumes, snapshots, global, names })
@@ -334,6 +338,24 @@ mod tests {
     }
 
     #[test]
+    fn no_counter_is_taken_that_would_overflow() {
+        let check = |view: View, name: &str| {
+            let refusal = read(&write(&view, sample::ME)).unwrap_err();
+            assert!(refusal.contains(name), "{refusal}");
+        };
+        check(with(|it| it.version = u32::MAX), "4294967295 as its version");
+        check(with(|it| it.version = i32::MAX as u32 - 1), "2147483646 as its version");
+        check(with(|it| it.quota_version = u32::MAX), "quota_version");
+        check(with(|it| it.quota.version = u32::MAX), "version of quota");
+        check(with(|it| it.start_epoch = u64::MAX), "start_epoch");
+        check(with(|it| it.bricks[0].resets = u64::MAX), "resets");
+        let mut snapshot = sample::snapshot("s", "v");
+        Arc::make_mut(&mut snapshot.volume).version = u32::MAX;
+        let snapshots = Arc::new([(snapshot.name.clone(), Arc::new(snapshot))].into());
+        check(View { snapshots, ..with(|_| {}) }, "as its version");
+    }
+
+    #[test]
     fn this_nodes_volumes_count_and_none_is_lost() {
         let check = |views: &[View], text: &str, versions: &[u32]| {
             let merged = merged(views);
@@ -343,6 +365,8 @@ mod tests {
         let at = |version: u32| with(|it| it.version = version);
         check(&[at(1), at(1)], "with the same volumes", &[]);
         check(&[at(1), at(90)], "90 on n2", &[91]);
+        // Administrators have made a version win by giving it the date.
+        check(&[at(1), at(2_027_010_800)], "on n2", &[2_027_010_801]);
         check(&[at(1), at(3), at(5)], "5 on n3", &[6]);
         check(&[sample::view(vec![]), at(4), at(4)], "only n2 has it", &[4]);
     }

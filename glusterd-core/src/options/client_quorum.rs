@@ -15,8 +15,11 @@ pub fn takes_writes(volume: &Volume, set: &[Brick], runs: impl Fn(&Brick) -> boo
 /// # Errors
 /// After the change no set would have a quorum, even with all its bricks.
 pub fn refuse_unreachable_quorum(before: &Volume, after: &Volume) -> Result<(), Refusal> {
-    let is_reachable =
-        |it: &Volume| has_client_quorum(&it.layout, &it.options, &vec![true; it.layout.leaf()]);
+    let is_reachable = |it: &Volume| {
+        // A damaged file can give a set billions of bricks.
+        let all_up = vec![true; it.layout.leaf().min(it.bricks.len())];
+        has_client_quorum(&it.layout, &it.options, &all_up)
+    };
     if is_reachable(after) || !is_reachable(before) {
         return Ok(());
     }

@@ -5,6 +5,7 @@
 //! service that was left, or emptied, is not believed again because a setting was lost.
 
 use super::view::View;
+use crate::model::COUNTER_MAX;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use uuid::Uuid;
@@ -112,9 +113,10 @@ pub enum Outdated {
 }
 
 impl Generation {
-    /// What comes after all of these.
+    /// What comes after all of these. A number that only a damaged file can have is passed over.
     pub fn after(known: impl IntoIterator<Item = GenerationId>) -> Generation {
-        let last = known.into_iter().max_by_key(|known| known.number);
+        let known = known.into_iter().filter(|known| known.number <= COUNTER_MAX);
+        let last = known.max_by_key(|known| known.number);
         let number = last.map_or(0, |last| last.number) + 1;
         Generation {
             is: GenerationId { number, id: Uuid::new_v4() },
@@ -289,6 +291,12 @@ impl LastChange {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_damaged_number_does_not_set_the_generation_back() {
+        let known = [3, u32::MAX].map(|number| GenerationId { number, id: Uuid::nil() });
+        assert_eq!(Generation::after(known).is.number, 4);
+    }
 
     #[test]
     fn a_forced_store_that_has_not_led_here_is_apart() {

@@ -13,7 +13,7 @@ use super::keys::{ALIVE, CONFIG, Pool, RecordKind};
 use super::records;
 use super::view::Freshness;
 use super::view_builder::{VersionedView, ViewBuilder};
-use crate::model::{NodeId, Peer};
+use crate::model::{Global, NodeId, Peer, VolumeSnapshot};
 use bytes::Bytes;
 use coord_api::{
     Coordinator, CoordinatorExt, Entry, ErrorKind, Key, Prefix, ReadOpts, SNAPSHOT_TIMEOUT,
@@ -123,6 +123,25 @@ impl Records {
             }
         }
         nodes
+    }
+
+    /// Records that cannot be read pass.
+    ///
+    /// # Errors
+    /// A sentence that names a counter which further changes would make overflow.
+    pub fn check_counters(&self) -> Result<(), String> {
+        self.values.iter().try_for_each(|(name, value)| {
+            let Ok(key) = Key::new(&CONFIG, name) else { return Ok(()) };
+            let checked = match self.pool.holds(&key) {
+                RecordKind::Volume => records::decode_volume(value).map(|it| it.0.check_counters()),
+                RecordKind::Snapshot => {
+                    records::decode(value).map(|it: VolumeSnapshot| it.volume.check_counters())
+                }
+                RecordKind::Global => records::decode(value).map(|it: Global| it.check_counters()),
+                _ => return Ok(()),
+            };
+            checked.unwrap_or(Ok(()))
+        })
     }
 
     fn of(pool: Pool, found: &Snapshot) -> Records {

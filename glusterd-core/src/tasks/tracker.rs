@@ -188,7 +188,8 @@ impl TaskTracker {
             return;
         }
         // The removal of bricks is not committed then.
-        last.counts.failures += u64::from(last.missed_folders && last.repeats >= REPEATS_MAX);
+        let has_failed = last.missed_folders && last.repeats >= REPEATS_MAX;
+        last.counts.failures = last.counts.failures.saturating_add(has_failed.into());
         last.status = DefragStatus::from_code(now.status).unwrap_or(last.status);
         tracing::info!(volume = %name, status = ?last.status, "the rebalance process reports");
     }

@@ -104,3 +104,18 @@ fn no_link_or_pipe_is_replaced_by_a_backup() {
         "cd /srv && glusterd coordinator dump local: here && test $(stat -c %a here) = 600",
     );
 }
+
+/// The former build restored it. The next change then had version 0, and so looked like an earlier state.
+#[test]
+fn no_backup_is_restored_whose_version_would_overflow() {
+    let node = Sandbox::started(Kind::Ours);
+    node.must("volume create v node1:/srv/b/v force");
+    must(&node, &format!("glusterd coordinator dump local: {BACKUP}"));
+    node.end("TERM");
+    must(&node, &format!(r#"sed -Ei '/password/s/(\\"version\\":)[0-9]+/\14294967295/' {BACKUP}"#));
+    refused(
+        &node,
+        &format!("restore {BACKUP} local: --replace --force"),
+        "4294967295 as its version",
+    );
+}

@@ -4,7 +4,7 @@ use super::switch::{BY_TAR, why_by_tar};
 use super::{NamedSession, away, changed, known, put_workdir};
 use crate::host::Dirs;
 use crate::model::{
-    Refusal, ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeId,
+    COUNTER_MAX, Refusal, ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeId,
 };
 use crate::ops::{
     Access, CheckKeys, CommandHooks, Commit, FindRemoteVolume, Operation, PlanContext,
@@ -104,7 +104,9 @@ impl CreateSession {
         let same = volume.sessions.iter().find(|session| session.remote_id == remote_id);
         let found = known(volume, target).or(same);
         let Some(found) = found else {
-            let numbers = volume.sessions.iter().map(|session| session.number);
+            // A higher one is from a damaged file.
+            let numbers =
+                volume.sessions.iter().map(|it| it.number).filter(|it| *it <= COUNTER_MAX);
             let mut session = ReplicationSession {
                 number: numbers.max().unwrap_or(0) + 1,
                 owner: view.me,

@@ -38,7 +38,10 @@ pub struct SnapshotLimits {
 impl SnapshotLimits {
     pub fn of(view: &View, volume: &Volume) -> SnapshotLimits {
         let hard = volume.snap_max_hard_limit.min(pool_limit(view, HARD, HARD_MAX));
-        SnapshotLimits { hard, soft: pool_limit(view, SOFT, SOFT_DEFAULT) * hard / 100 }
+        SnapshotLimits {
+            hard,
+            soft: pool_limit(view, SOFT, SOFT_DEFAULT).saturating_mul(hard) / 100,
+        }
     }
 }
 
@@ -156,5 +159,19 @@ impl Operation for SnapshotConfig {
         }
         show_config(cx.view, self.request.str("volname"), reply)?;
         Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::supervise::sample;
+
+    /// With `auto-delete` each new snapshot would delete the oldest one.
+    #[test]
+    fn a_huge_soft_limit_in_a_file_does_not_become_zero() {
+        let view = sample::with_global(sample::view(vec![]), SOFT, &(1_u64 << 56).to_string());
+        let limits = SnapshotLimits::of(&view, &sample::volume("v", &["/b"]));
+        assert!(limits.soft >= limits.hard, "{limits:?}");
     }
 }
