@@ -142,6 +142,39 @@ fn a_backup_of_the_peers_changes_no_member() {
     assert_eq!(fs::read_dir(peers).unwrap().count(), 1);
 }
 
+/// Only the first node's files have the new name of the second one, which takes over the volume's files before it.
+#[test]
+fn an_edited_name_counts_while_another_node_takes_the_volumes_over() {
+    let mut pool = formed(2, 42);
+    let pairs = [
+        ("volname", "v"),
+        ("count", "2"),
+        ("type", "0"),
+        ("transport", "tcp"),
+        ("bricks", "h1:/bricks/v h2:/bricks/v"),
+        ("force", "1"),
+    ];
+    done(pool.begin(0, CREATE, &pairs));
+    pool.settle();
+    let taken = pool.parts(0).store.pool().taken(&pool.view(0).volume("v").unwrap().name);
+    *pool.nodes[0].service_faults.overtaking_read.lock() = Some(taken);
+    let edit = "find vols peers -type f -exec sed -i 's/h\\([12]\\)/n\\1/g' {} + && \
+                for file in $(find vols -name '*h[12]*'); do mv $file $(echo $file | tr h n); done";
+    for (at, name) in ["n1", "n2"].into_iter().enumerate() {
+        pool.kill(at);
+        pool.nodes[at].machine.add_local(name);
+        let mut shell = std::process::Command::new("sh");
+        assert!(
+            shell.args(["-c", edit]).current_dir(pool.nodes[at].work()).status().unwrap().success()
+        );
+    }
+    pool.start_all();
+    pool.until("the second node has its new name", |pool| {
+        let view = pool.view(1);
+        view.peers.get(&view.me).is_some_and(|own| own.hostnames == ["n2"])
+    });
+}
+
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {

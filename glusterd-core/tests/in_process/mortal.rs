@@ -5,9 +5,11 @@
 
 use async_trait::async_trait;
 use coord_api::{
-    BoxStream, Coordinator, ErrorKind, Health, Info, Key, Op, Prefix, ReadOpts, Session, SessionId,
-    SessionOpts, SessionState, Snapshot, Space, SpaceKind, Txn, TxnOutcome, WatchEvent, WatchOpts,
+    BoxStream, Coordinator, CoordinatorExt, ErrorKind, Health, Info, Key, Op, Prefix, ReadOpts,
+    Session, SessionId, SessionOpts, SessionState, Snapshot, Space, SpaceKind, Txn, TxnOutcome,
+    WatchEvent, WatchOpts,
 };
+use futures_util::StreamExt;
 use glusterd_core::host::fake::FakeHost;
 use glusterd_core::host::{
     BrickEntry, BrickFiles, BrickPlace, BrickReady, BrickRoot, BrickUsage, ClientMount, Command,
@@ -431,6 +433,8 @@ pub struct ServiceFaults {
     pub registry_away: AtomicBool,
     /// At its next response the node takes its session for lost, while the service keeps it.
     pub gives_up_session: AtomicBool,
+    /// A read of this key waits until somebody has written it, and watches that begin tell of each change a second late.
+    pub overtaking_read: Mutex<Option<Key>>,
 }
 
 #[async_trait]
@@ -450,6 +454,12 @@ impl Coordinator for MortalCoordinator {
 
     async fn get_many(&self, keys: &[Key], opts: ReadOpts) -> coord_api::Result<Snapshot> {
         self.fuse.call("get_many").await;
+        let awaited = self.faults.overtaking_read.lock().clone().filter(|key| keys.contains(key));
+        if let Some(key) = awaited {
+            while self.inner.get(&key, opts).await?.0.is_none() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        }
         self.inner.get_many(keys, opts).await
     }
 
@@ -476,7 +486,16 @@ impl Coordinator for MortalCoordinator {
     }
 
     fn watch(&self, prefix: Prefix, opts: WatchOpts) -> BoxStream<WatchEvent> {
-        self.inner.watch(prefix, opts)
+        let events = self.inner.watch(prefix, opts);
+        if self.faults.overtaking_read.lock().is_none() {
+            return events;
+        }
+        Box::pin(events.then(async |event| {
+            if matches!(event, WatchEvent::Changes { .. }) {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+            event
+        }))
     }
 
     async fn session(&self, opts: SessionOpts) -> coord_api::Result<Arc<dyn Session>> {
