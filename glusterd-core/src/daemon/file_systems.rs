@@ -13,8 +13,8 @@ use std::time::Duration;
 /// A disk that takes longer is asked again at the next start.
 const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// By the brick's path, for those that have none in the service (`there`), or that another daemon may have reset: as this node's `files`
-/// say, or else its disks.
+/// By the brick's path, for those that have none in the service (`there`) or in this node's `files`, or that another daemon may have reset:
+/// as the files say, or else the disks. Administrators delete `brick-fsid` from the files after they have given a brick another disk.
 pub(super) async fn unknown_fsids(
     host: &dyn Host,
     files: &View,
@@ -23,14 +23,15 @@ pub(super) async fn unknown_fsids(
 ) -> BTreeMap<String, u64> {
     let bricks = there.volumes.values().flat_map(|volume| {
         let is_by_others = by_others.contains(&volume.name);
-        let unknown =
-            volume.local_bricks(there.me).filter(move |(_, it)| it.fsid == 0 || is_by_others);
+        let unknown = volume.local_bricks(there.me).filter(move |(_, it)| {
+            it.fsid == 0 || is_by_others || in_files(files, volume, it) == Some(0)
+        });
         unknown.map(move |(_, brick)| (volume, brick))
     });
     let mut looks = Vec::new();
     for (volume, brick) in bricks {
         looks.push(async move {
-            let fsid = match in_files(files, volume, brick) {
+            let fsid = match in_files(files, volume, brick).filter(|fsid| *fsid != 0) {
                 Some(fsid) => fsid,
                 None => tokio::time::timeout(DISK_TIMEOUT, on_disk(host, volume, brick))
                     .await
@@ -45,7 +46,7 @@ pub(super) async fn unknown_fsids(
 fn in_files(files: &View, volume: &Volume, brick: &Brick) -> Option<u64> {
     let own = files.volumes.get(&volume.name).filter(|own| own.id == volume.id)?;
     let own = own.bricks.iter().find(|own| own.reference() == brick.reference())?;
-    (own.fsid != 0).then_some(own.fsid)
+    Some(own.fsid)
 }
 
 async fn on_disk(host: &dyn Host, volume: &Volume, brick: &Brick) -> Option<u64> {

@@ -1012,3 +1012,24 @@ fn the_trash_takes_the_files_of_a_folder_whose_exception_is_reset() {
         it.sh("echo x > /mnt/m/d/f && rm /mnt/m/d/f && ls /srv/b/v/.trashcan/d/f*").exit == 0
     });
 }
+
+/// GlusterFS's issue 3642. The former build wrote the deleted lines again, and `df` showed half of each disk.
+#[test]
+fn a_brick_on_a_new_disk_counts_in_full_once_its_fsid_is_deleted() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v node{1,2,3}:/srv/b/{1,2} force");
+    field.agree(&[1, 2, 3]).unwrap();
+    let node = field.node(2);
+    let counts = || {
+        node.sh("grep -h shared-brick-count /var/lib/glusterd/vols/v/v.node2.* | tr -dc 0-9").out
+    };
+    assert_eq!(counts(), "22");
+    node.end("TERM");
+    let done = node.sh(
+        "mv /srv/b/2 /srv/old && mkdir /srv/b/2 && mount -t tmpfs disk /srv/b/2 && cp -aT /srv/old /srv/b/2 && \
+         sed -i /brick-fsid/d /var/lib/glusterd/vols/v/bricks/*",
+    );
+    assert_eq!(done.exit, 0, "{done:?}");
+    field.start(2);
+    field.until("each brick has a file system of its own", SETTLE, |_| counts() == "11");
+}
