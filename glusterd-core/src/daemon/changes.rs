@@ -297,7 +297,8 @@ const REJECTED: &str =
 
 const DETACHED: &str = "this node's files name none of its peers any more: another glusterd has \
                         detached them. Volumes that they do not have stay in any case, and this node is a \
-                        member of their pool until it is detached again";
+                        member of their pool until it is detached again\n  If all nodes were emptied to start over, neither answer \
+                        is the right one: stop glusterd on each, and delete glusterd.info too";
 
 const OF_OTHER_POOL: &str = "this node's files have lost peers and all volumes of their pool, and have others\n  If another glusterd has \
                              detached this node, neither answer is the right one: 'gluster peer detach' of it, on a node of its former \
