@@ -202,13 +202,14 @@ impl RemoteDaemon {
         mine: &str,
         host: &str,
     ) -> Result<()> {
-        self.invite(own, me, (mine, host), JoinProc::JOIN).await
+        let asked = self.invitation(own, me, mine, host).await?;
+        done(read(self.client.call(ProgramId::JOIN, JoinProc::JOIN.0, &asked, JOIN).await)?)
     }
 
     /// The same for a node that has begun its pool without this one, and gives that up.
     ///
     /// # Errors
-    /// What the other node says, or why it cannot be asked.
+    /// What the other node says, or why it cannot be asked. The outcome is unknown if it has got the invitation and has not answered.
     pub async fn bring_back(
         &self,
         own: &dyn OwnStore,
@@ -216,7 +217,15 @@ impl RemoteDaemon {
         mine: &str,
         host: &str,
     ) -> Result<()> {
-        self.invite(own, me, (mine, host), JoinProc::REJOIN).await
+        let asked = self.invitation(own, me, mine, host).await;
+        let asked =
+            asked.map_err(|error| Error::none(error.kind.clone()).because(cause(&error)))?;
+        match self.client.call(ProgramId::JOIN, JoinProc::REJOIN.0, &asked, JOIN).await {
+            Err(lost @ (CallError::Disconnected | CallError::TimedOut(_))) => {
+                Err(Error::unknown(ErrorKind::Unavailable).because(lost))
+            }
+            answer => done(read(answer)?),
+        }
     }
 
     /// What a node has that has begun its pool without this one.
@@ -253,13 +262,14 @@ impl RemoteDaemon {
         }
     }
 
-    async fn invite(
+    /// Makes it a member of the store, and returns the request that tells it so.
+    async fn invitation(
         &self,
         own: &dyn OwnStore,
         me: NodeId,
-        (mine, host): (&str, &str),
-        procedure: JoinProc,
-    ) -> Result<()> {
+        mine: &str,
+        host: &str,
+    ) -> Result<Vec<u8>> {
         let unknown = || Error::none(ErrorKind::Corrupt).because("it does not say its uuid");
         let node = self.node().ok_or_else(unknown)?;
         let answer = self.call(JoinProc::REQUEST, me, LOOK).await;
@@ -272,8 +282,7 @@ impl RemoteDaemon {
             return Err(Error::none(ErrorKind::PermissionDenied).because(answer.op_errstr));
         }
         let invitation = own.invite(mine, node, &answer.request).await?;
-        let asked = JoinReq { node: me.to_string(), host: host.to_owned(), invitation }.to_bytes();
-        done(read(self.client.call(ProgramId::JOIN, procedure.0, &asked, JOIN).await)?)
+        Ok(JoinReq { node: me.to_string(), host: host.to_owned(), invitation }.to_bytes())
     }
 }
 
