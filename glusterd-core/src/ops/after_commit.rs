@@ -109,18 +109,13 @@ impl Engine {
             self.nodes.announce_growth(&commit, until).await;
         }
         let left = until.saturating_duration_since(Instant::now());
-        let after = tokio::select! {
-            biased;
-            _ = self.store.wait_for(revision, left) => Ok(()),
-            why = self.store.held() => Err(why),
-        };
+        tokio::select! {
+            _ = self.store.wait_for(revision, left) => {}
+            _ = self.store.held() => {}
+        }
         if goes_back {
             let mut text = unconverged_text(&self.store.view(), &failed);
-            let taken_back = match after {
-                Ok(()) => self.take_back(author, revision, &commit, until).await,
-                held => held,
-            };
-            if let Err(why) = taken_back {
+            if let Err(why) = self.take_back(author, revision, &commit, until).await {
                 tracing::warn!(why, "a change that a node could not carry out is not taken back");
                 text += &not_taken_back(&why);
             }
@@ -148,7 +143,8 @@ impl Engine {
     ) -> Result<(), String> {
         let mut now = self.store.versioned_view();
         if now.view.revision < made.0 {
-            return Err("this node has not heard of it from the coordination service".to_owned());
+            let held = self.store.readiness().borrow().why_held();
+            return Err(held.unwrap_or_else(|| "this node has not heard of it yet".to_owned()));
         }
         let command = format!("{} (taken back: a node could not do it)", author.command);
         let author = ChangeAuthor { command, ..author.clone() };
