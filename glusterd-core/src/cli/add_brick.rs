@@ -273,7 +273,10 @@ fn new_bricks(volume: &Volume, placed: &[PlacedBrick]) -> Vec<Brick> {
     let prefix = format!("{}-client-", volume.name);
     let number = |brick: &Brick| brick.id.strip_prefix(&prefix)?.parse::<u32>().ok().map(u64::from);
     let first = volume.bricks.iter().filter_map(number).max().map_or(0, |max| max + 1);
-    placed.iter().zip(first..).map(|(placed, n)| placed.brick(format!("{prefix}{n}"))).collect()
+    // Only a damaged file has a number beyond 32 bits, and it is not counted on from.
+    let ids = (first..).map(|n| format!("{prefix}{n}"));
+    let free = ids.filter(|id| volume.bricks.iter().all(|brick| brick.id != *id));
+    placed.iter().zip(free).map(|(placed, id)| placed.brick(id)).collect()
 }
 
 #[async_trait]

@@ -4,7 +4,8 @@
 //! Pure.
 
 use crate::model::{
-    Global, NodeId, OptionList, SnapshotName, Volume, VolumeName, VolumeSnapshot, effects_on_bricks,
+    COUNTER_MAX, Global, NodeId, OptionList, SnapshotName, Volume, VolumeName, VolumeSnapshot,
+    effects_on_bricks,
 };
 use crate::options::own_binding_options;
 use crate::store::records;
@@ -65,12 +66,12 @@ pub fn read(text: &str) -> Result<ApartConfiguration, String> {
     }
     let volume = |record: &String| {
         let (volume, _) = records::decode_volume(record.as_bytes()).map_err(|e| e.to_string())?;
-        volume.check_counters().map(|()| (volume.name.clone(), Arc::new(volume)))
+        volume.check_counters(COUNTER_MAX).map(|()| (volume.name.clone(), Arc::new(volume)))
     };
     let snapshot = |record: &String| {
         let snapshot: VolumeSnapshot =
             records::decode(record.as_bytes()).map_err(|e| e.to_string())?;
-        snapshot.volume.check_counters().map(|()| snapshot)
+        snapshot.volume.check_counters(COUNTER_MAX).map(|()| snapshot)
     };
     let volumes = volumes.iter().map(volume).collect::<Result<_, String>>()?;
     let snapshots = snapshots.iter().map(snapshot).collect::<Result<_, String>>()?;

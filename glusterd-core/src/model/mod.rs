@@ -32,7 +32,7 @@ pub use brick::{
     BTRFS_MOUNTS, Brick, BrickRef, BrickSpec, ROOT_GFID, SNAPSHOT_MOUNTS, below_snapshot_mounts,
     is_in_snapshot_mounts, overlaps,
 };
-pub use counters::COUNTER_MAX;
+pub use counters::{COUNTER_MAX, FILE_COUNTER_MAX};
 pub use file_operations::FILE_OPERATIONS;
 pub use file_state::FileState;
 pub use latin1::utf8_or_latin1;

@@ -13,7 +13,7 @@ use super::keys::{ALIVE, CONFIG, Pool, RecordKind};
 use super::records;
 use super::view::Freshness;
 use super::view_builder::{VersionedView, ViewBuilder};
-use crate::model::{Global, NodeId, Peer, VolumeSnapshot};
+use crate::model::{FILE_COUNTER_MAX, Global, NodeId, Peer, VolumeSnapshot};
 use bytes::Bytes;
 use coord_api::{
     Coordinator, CoordinatorExt, Entry, ErrorKind, Key, Prefix, ReadOpts, SNAPSHOT_TIMEOUT,
@@ -133,11 +133,14 @@ impl Records {
         self.values.iter().try_for_each(|(name, value)| {
             let Ok(key) = Key::new(&CONFIG, name) else { return Ok(()) };
             let checked = match self.pool.holds(&key) {
-                RecordKind::Volume => records::decode_volume(value).map(|it| it.0.check_counters()),
-                RecordKind::Snapshot => {
-                    records::decode(value).map(|it: VolumeSnapshot| it.volume.check_counters())
+                RecordKind::Volume => {
+                    records::decode_volume(value).map(|it| it.0.check_counters(FILE_COUNTER_MAX))
                 }
-                RecordKind::Global => records::decode(value).map(|it: Global| it.check_counters()),
+                RecordKind::Snapshot => records::decode(value)
+                    .map(|it: VolumeSnapshot| it.volume.check_counters(FILE_COUNTER_MAX)),
+                RecordKind::Global => {
+                    records::decode(value).map(|it: Global| it.check_counters(FILE_COUNTER_MAX))
+                }
                 _ => return Ok(()),
             };
             checked.unwrap_or(Ok(()))

@@ -4,7 +4,7 @@ use super::switch::{BY_TAR, why_by_tar};
 use super::{NamedSession, away, changed, known, put_workdir};
 use crate::host::Dirs;
 use crate::model::{
-    COUNTER_MAX, Refusal, ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeId,
+    Refusal, ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeId,
 };
 use crate::ops::{
     Access, CheckKeys, CommandHooks, Commit, FindRemoteVolume, Operation, PlanContext,
@@ -104,11 +104,8 @@ impl CreateSession {
         let same = volume.sessions.iter().find(|session| session.remote_id == remote_id);
         let found = known(volume, target).or(same);
         let Some(found) = found else {
-            // A higher one is from a damaged file.
-            let numbers =
-                volume.sessions.iter().map(|it| it.number).filter(|it| *it <= COUNTER_MAX);
             let mut session = ReplicationSession {
-                number: numbers.max().unwrap_or(0) + 1,
+                number: next_number(&volume.sessions),
                 owner: view.me,
                 secondary: target.clone(),
                 remote_id,
@@ -186,6 +183,13 @@ fn refuse_shared_files(
         }
     }
     Ok(())
+}
+
+/// One more than the highest; the lowest free one if a damaged file has left no higher one.
+fn next_number(sessions: &[ReplicationSession]) -> u32 {
+    let numbers = || sessions.iter().map(|session| session.number);
+    let lowest_free = || (1..).find(|free| numbers().all(|it| it != *free));
+    numbers().max().unwrap_or(0).checked_add(1).or_else(lowest_free).unwrap_or_default()
 }
 
 /// The volume with the session, and with what its workers need.
