@@ -14,8 +14,8 @@ use super::reconcile::{
 use crate::boot::Side;
 use crate::mirror::{Changed, ChangedBesideInfo, Changes, OutOfBackup, text, volume_state};
 use crate::model::{FileState, NodeId, ReplicationSession, Status, Volume, VolumeId, VolumeName};
-use crate::store::{Edit, VersionedView, View, taken_state};
-use coord_api::{Coordinator, Key, Result};
+use crate::store::{Edit, VersionedView, View, records};
+use coord_api::{Coordinator, CoordinatorExt, Error, ErrorKind, Key, ReadOpts, Result};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -287,8 +287,16 @@ impl Comparison<'_> {
     }
 
     /// The state of the files that was taken over last.
+    ///
+    /// # Errors
+    /// The errors of a read. `Unavailable` if the view lacks that takeover: a verdict without edits has no guard that would find out.
     pub(super) async fn taken(&self, key: &Key) -> Result<Option<FileState>> {
-        taken_state(&**self.coordinator, key).await
+        let (entry, _) = self.coordinator.get(key, ReadOpts::default()).await?;
+        if entry.as_ref().map(|it| &it.version) != self.versioned.versions.get(key) {
+            let why = "another node has just taken over its files";
+            return Err(Error::none(ErrorKind::Unavailable).because(why));
+        }
+        Ok(entry.and_then(|entry| records::decode(&entry.value).ok()))
     }
 }
 

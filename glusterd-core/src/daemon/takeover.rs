@@ -252,7 +252,7 @@ impl Takeover {
                 moving.insert(name.clone());
             }
         }
-        let Some(versioned) = self.latest_view().await else { return false };
+        let Some(versioned) = self.versioned_view().await else { return false };
         let by_others = &self.loaded.written_by_others();
         let fsids = &unknown_fsids(&**host, files, &versioned.view, by_others).await;
         // Names out of a backup are no edits.
@@ -305,13 +305,6 @@ impl Takeover {
 
     pub(super) async fn versioned_view(&self) -> Option<VersionedView> {
         self.store.followed_to(Revision(0), FIRST_VIEW).await
-    }
-
-    /// The comparison reads what other nodes have taken over from the service itself, so it can know more than the watch has told yet.
-    async fn latest_view(&self) -> Option<VersionedView> {
-        let failed = |error: &_| tracing::warn!(%error, "the files are not taken over yet");
-        let last = self.store.last_change(FIRST_VIEW).await.inspect_err(failed).ok()?;
-        self.store.followed_to(last, FIRST_VIEW).await
     }
 
     /// Also differences that somebody has to decide.

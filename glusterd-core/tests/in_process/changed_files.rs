@@ -175,6 +175,22 @@ fn an_edited_name_counts_while_another_node_takes_the_volumes_over() {
     });
 }
 
+/// The former build compared the first node's files with a view that lacked the other's, and replaced them unasked.
+#[test]
+fn two_states_of_one_version_are_asked_about_though_the_watch_is_late() {
+    let mut pool = pool(43);
+    let taken = pool.parts(0).store.pool().taken(&pool.view(0).volume("v").unwrap().name);
+    *pool.nodes[0].service_faults.overtaking_read.lock() = Some(taken);
+    for (at, option) in ["user.a=1", "user.b=1"].into_iter().enumerate() {
+        pool.kill(at);
+        set_in_files(&pool, at, 1, option);
+    }
+    pool.start_all();
+    pool.until("the first node asks", |pool| {
+        asked(pool, 0).is_some_and(|it| it.contains("user.a"))
+    });
+}
+
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
