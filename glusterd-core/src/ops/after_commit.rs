@@ -142,9 +142,11 @@ impl Engine {
         until: Instant,
     ) -> Result<(), String> {
         let mut now = self.store.versioned_view();
+        if let Some(why) = self.store.readiness().borrow().why_held() {
+            return Err(why);
+        }
         if now.view.revision < made.0 {
-            let held = self.store.readiness().borrow().why_held();
-            return Err(held.unwrap_or_else(|| "this node has not heard of it yet".to_owned()));
+            return Err("this node has not heard of it yet".to_owned());
         }
         let command = format!("{} (taken back: a node could not do it)", author.command);
         let author = ChangeAuthor { command, ..author.clone() };

@@ -89,14 +89,18 @@ pub(super) fn before_ready(
     view.alive.insert(me);
     view.unconfirmed.clone_from(&seen.view.unconfirmed);
     reachable.put_into(&mut view);
-    VersionedView { view: Arc::new(view), behind: Arc::default(), ..seen.clone() }
+    // With the service's versions a change that was planned from this view would pass its guards, and overwrite later ones.
+    let (versions, member) = (Arc::default(), None);
+    VersionedView { view: Arc::new(view), versions, member, behind: Arc::default(), ..seen.clone() }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::{Pool, Store};
+    use crate::model::Volume;
+    use crate::store::{CommitError, Edit, Pool, Store};
     use crate::supervise::sample;
+    use coord_api::Revision;
     use coord_api::mem::Mem;
     use std::time::Duration;
     use uuid::Uuid;
@@ -119,6 +123,25 @@ mod tests {
         store.set_readiness(Readiness::Ready);
         assert!(store.view().volumes.is_empty());
         assert_eq!(store.view().freshness, Freshness::Current);
+    }
+
+    #[tokio::test]
+    async fn no_change_is_made_from_the_view_of_a_node_that_is_held() {
+        let put = |version| {
+            let volume = Volume { version, ..sample::volume("v", &["/b"]) };
+            [Edit::PutVolume(Box::new(volume))]
+        };
+        let store =
+            Store::open(Mem::new().connect("a"), Pool(Uuid::from_u128(1)), sample::view(vec![]));
+        let followed =
+            async |revision| store.followed_to(revision, Duration::from_secs(60)).await.unwrap();
+        store.set_readiness(Readiness::Ready);
+        let first = store.commit(&followed(Revision(0)).await, &put(1)).await.unwrap();
+        let seen = followed(first).await;
+        store.set_readiness(Readiness::held("why"));
+        followed(store.commit(&seen, &put(2)).await.unwrap()).await;
+        let late = store.commit(&store.versioned_view(), &put(3)).await;
+        assert!(matches!(late, Err(CommitError::Conflict)), "{late:?}");
     }
 
     /// Not by the files of its start, which may lack volumes that have been made since.
