@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A disk that takes longer is asked again at the next start.
+/// A disk that takes longer is asked again at the next start, if the service has no number for it.
 const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// By the brick's path, for those that have none in the service (`there`) or in this node's `files`, or that another daemon may have reset:
@@ -24,7 +24,9 @@ pub(super) async fn unknown_fsids(
     let bricks = there.volumes.values().flat_map(|volume| {
         let is_by_others = by_others.contains(&volume.name);
         let unknown = volume.local_bricks(there.me).filter(move |(_, it)| {
-            it.fsid == 0 || is_by_others || in_files(files, volume, it) == Some(0)
+            // That of a brick out of a snapshot goes by its device, which the disk does not tell.
+            let is_deleted = it.mount.is_none() && in_files(files, volume, it) == Some(0);
+            it.fsid == 0 || is_by_others || is_deleted
         });
         unknown.map(move |(_, brick)| (volume, brick))
     });
@@ -33,9 +35,17 @@ pub(super) async fn unknown_fsids(
         looks.push(async move {
             let fsid = match in_files(files, volume, brick).filter(|fsid| *fsid != 0) {
                 Some(fsid) => fsid,
-                None => tokio::time::timeout(DISK_TIMEOUT, on_disk(host, volume, brick))
-                    .await
-                    .ok()??,
+                None => {
+                    let look = tokio::time::timeout(DISK_TIMEOUT, on_disk(host, volume, brick));
+                    let found = look.await.ok().flatten();
+                    if found.is_none() && brick.fsid != 0 {
+                        tracing::warn!(
+                            path = brick.path,
+                            "a brick cannot be examined, and keeps its former brick-fsid"
+                        );
+                    }
+                    found?
+                }
             };
             Some((brick.path.clone(), fsid))
         });
