@@ -227,7 +227,7 @@ impl JoinResponder {
         let mine = self.address_towards(remote.at).await.map_err(failed)?;
         let brought = remote.bring_back(&**own, view.me, &mine, name).await;
         brought.map_err(|error| match error.is_unknown() {
-            true => format!("{name} may have come: {}. {AGAIN}", cause(&error)),
+            true => format!("{name} was invited: {}. {AGAIN}", cause(&error)),
             false => failed(cause(&error)),
         })
     }
