@@ -199,7 +199,8 @@ fn a_dispersed_file_that_is_being_written_waits_for_no_heal() {
         std::thread::sleep(std::time::Duration::from_secs(1));
     }
     sandbox.sh("kill -9 $(pgrep -f 'glusterfsd.*brick-name /srv/b/c')");
-    finds(&sandbox, &["brick-down", "heal-waits"], 2);
+    // Each brick has a finding of its own, and they come one after the other or at once.
+    sandbox.until("a heal waits", SETTLE, |it| names(it, &["brick-down", "heal-waits"]));
     sandbox.sh("touch /run/enough");
     writer.wait().unwrap();
     sandbox.must("volume start v force");
