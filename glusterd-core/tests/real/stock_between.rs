@@ -23,6 +23,12 @@ fn exchange_for_stock(field: &Field) {
     });
 }
 
+/// On a busy machine stock's daemon can fail to tell its self-heal daemon, when all nodes have the bricks already.
+fn add_under_stock(field: &Field, node: usize, bricks: &str) {
+    let added = field.gluster(node, &format!("volume add-brick a {bricks}"));
+    assert!(added.exit == 0 || added.err.contains("Post commit failed"), "{added:?}");
+}
+
 fn exchange_for_ours(field: &Field) {
     NODES.iter().for_each(|node| field.node(*node).end("TERM"));
     field.each(&NODES, |node| field.start(node));
@@ -95,7 +101,7 @@ fn a_pool_keeps_what_stock_has_changed() {
     let writer = Writer::begin(&field.client);
 
     exchange_for_stock(&field);
-    field.must(1, &format!("volume add-brick a {}", on_each_node("/srv/b/a2")));
+    add_under_stock(&field, 1, &on_each_node("/srv/b/a2"));
     field.must(2, &format!("volume create b replica 3 {}", on_each_node("/srv/b/b")));
     field.must(2, "volume start b");
     field.must(3, "volume delete gone");
@@ -178,7 +184,7 @@ fn nodes_that_stock_has_probed_are_members() {
     field.until("stock's are connected", SETTLE, |field| {
         NODES.into_iter().all(|node| field.connected(node) == 2)
     });
-    field.must(3, "volume add-brick a replica 3 node3:/srv/b/a force");
+    add_under_stock(&field, 3, "replica 3 node3:/srv/b/a force");
     let ran = field.each(&NODES, |node| bricks(field.node(node)));
     exchange_for_ours(&field);
     field.agree(&NODES).unwrap_or_else(|why| panic!("{why}\n{}", field.logs()));
@@ -203,7 +209,7 @@ fn an_old_store_does_not_split_the_pool() {
     field.until("stock's are connected", SETTLE, |field| {
         NODES.into_iter().all(|node| field.connected(node) == 2)
     });
-    field.must(1, "volume add-brick a replica 3 node2:/srv/b/a node3:/srv/b/a force");
+    add_under_stock(&field, 1, "replica 3 node2:/srv/b/a node3:/srv/b/a force");
     let ran = field.each(&NODES, |node| bricks(field.node(node)));
     for node in [2, 3, 1] {
         field.node(node).end("TERM");
@@ -323,9 +329,7 @@ fn bricks_that_stock_has_added_to_a_backup_are_not_given_up() {
     field.agree(&NODES).unwrap();
     on_all(&field, "tar xf /run/backup.tar -C /var/lib/glusterd");
     exchange_for_stock(&field);
-    // On a busy machine stock's daemon can fail to tell its self-heal daemon, when all nodes have the bricks already.
-    let added = field.gluster(1, &format!("volume add-brick a {}", on_each_node("/srv/b/a2")));
-    assert!(added.exit == 0 || added.err.contains("Post commit failed"), "{added:?}");
+    add_under_stock(&field, 1, &on_each_node("/srv/b/a2"));
     let ran = field.each(&NODES, |node| bricks(field.node(node)));
 
     // Stock's daemon leaves self-heal daemons without pid files now and then.

@@ -26,6 +26,11 @@ fn back_at_stock(backend: Backend, nodes: usize, members: usize, holders: &str) 
     field.until("stock's are connected", SETTLE, |field| {
         (1..=members).all(|node| field.connected(node) == members - 1)
     });
+    // Stock's daemon ends its bricks while it lacks the quorum, and does not wait for their next start.
+    field.until("stock's bricks run", SETTLE, |field| {
+        let status = field.gluster(1, "volume status a").out;
+        status.lines().filter(|it| it.starts_with("Brick") && it.contains(" Y ")).count() == copies
+    });
     field.mount("a");
     field
 }
@@ -116,8 +121,10 @@ fn server_quorum_does_not_wait_for_peers_that_stock_did_not_count() {
     // Back at stock's daemon, two nodes are a quorum as before.
     [1, 2].iter().for_each(|node| field.cut_power(*node));
     [1, 2].iter().for_each(|node| must(field.node(*node), STOCK));
+    // A brick is two processes until it has loaded its volfile.
+    let is_started = r#"pid=$(pgrep -x glusterfsd) && [ "$pid" = "$(cat /run/gluster/vols/a/*.pid)" ]"#;
     field.until("stock's start their bricks", SETTLE, |field| {
-        bricks(field, &[1, 2]).iter().all(|it| !it.is_empty())
+        [1, 2].iter().all(|node| field.node(*node).sh(is_started).exit == 0)
     });
     let ran = bricks(&field, &[1, 2]);
     sleep(Duration::from_secs(10));
