@@ -105,7 +105,17 @@ impl Engine {
     ///
     /// # Errors
     /// As [`Engine::run`].
-    pub async fn run_for(
+    // Boxed, so that the compiler does not walk through all steps of a command again for each handler that awaits one.
+    pub fn run_for<'a>(
+        &'a self,
+        author: &'a ChangeAuthor,
+        op: &'a dyn Operation,
+        reply: &'a mut Dict,
+    ) -> BoxFuture<'a, Result<String, Refusal>> {
+        Box::pin(self.run_again_after_collisions(author, op, reply))
+    }
+
+    async fn run_again_after_collisions(
         &self,
         author: &ChangeAuthor,
         op: &dyn Operation,

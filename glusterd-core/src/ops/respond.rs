@@ -7,6 +7,7 @@ use super::request::{
 };
 use super::response::{NodeResponse, ResponseBody};
 use crate::model::{NodeId, Refusal};
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 /// Of the type that the request names.
@@ -24,14 +25,15 @@ async fn done(work: impl Future<Output = ()>) -> NodeResponse {
 }
 
 impl LocalNode {
-    pub(super) async fn respond_within(
-        &self,
-        request: &NodeRequest,
+    // Boxed, so that the compiler does not walk through all kinds of requests again for each caller.
+    pub(super) fn respond_within<'a>(
+        &'a self,
+        request: &'a NodeRequest,
         until: Instant,
-    ) -> NodeResponse {
+    ) -> BoxFuture<'a, NodeResponse> {
         let response = tokio::time::timeout_at(until, self.respond(request, until));
         let late = |_| NodeResponse::Silent("This node did not answer in time".into());
-        response.await.unwrap_or_else(late)
+        Box::pin(async move { response.await.unwrap_or_else(late) })
     }
 
     async fn probe_sync(&self, asked: &ProbeSync) -> Option<String> {

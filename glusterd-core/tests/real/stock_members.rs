@@ -122,7 +122,8 @@ fn server_quorum_does_not_wait_for_peers_that_stock_did_not_count() {
     [1, 2].iter().for_each(|node| field.cut_power(*node));
     [1, 2].iter().for_each(|node| must(field.node(*node), STOCK));
     // A brick is two processes until it has loaded its volfile.
-    let is_started = r#"pid=$(pgrep -x glusterfsd) && [ "$pid" = "$(cat /run/gluster/vols/a/*.pid)" ]"#;
+    let is_started =
+        r#"pid=$(pgrep -x glusterfsd) && [ "$pid" = "$(cat /run/gluster/vols/a/*.pid)" ]"#;
     field.until("stock's start their bricks", SETTLE, |field| {
         [1, 2].iter().all(|node| field.node(*node).sh(is_started).exit == 0)
     });
