@@ -205,6 +205,9 @@ struct Answerer {
     found: Contact,
     /// Certificates have kept it from answering.
     is_untrusted: bool,
+    /// One question has failed, as when it meets a daemon that ends. The next count asks again, since bricks may end before
+    /// [`ASK_AGAIN`] is over.
+    has_failed_once: bool,
 }
 
 impl Answerers {
@@ -220,14 +223,16 @@ impl Answerers {
         let Contact::Accepted(at) = contact else { return contact };
         let mut all = self.0.lock();
         let known = all.get(&(peer, at)).copied();
-        if known.is_none_or(|it| it.asked.elapsed() >= ASK_AGAIN) {
+        if known.is_none_or(|it| it.has_failed_once || it.asked.elapsed() >= ASK_AGAIN) {
             let asked = Instant::now();
-            let meanwhile =
-                known.unwrap_or(Answerer { asked, found: contact, is_untrusted: false });
-            all.insert((peer, at), Answerer { asked, ..meanwhile });
+            let meanwhile = known.unwrap_or(Answerer::new(contact, false));
+            all.insert((peer, at), Answerer { asked, has_failed_once: false, ..meanwhile });
             let (answerers, client) = (self.clone(), client.clone());
             tokio::spawn(async move {
-                let answerer = Answerer::ask(&*client, me, peer, at).await;
+                let mut answerer = Answerer::ask(&*client, me, peer, at).await;
+                answerer.has_failed_once = answerer.found == Contact::Refused
+                    && meanwhile.found != Contact::Refused
+                    && !answerer.is_untrusted;
                 answerers.0.lock().insert((peer, at), answerer);
             });
         }
@@ -240,8 +245,7 @@ impl Answerers {
         let is_noted = |it: &Answerer| it.is_untrusted && it.asked.elapsed() < ASK_AGAIN;
         if !all.get(&(peer, at)).is_some_and(is_noted) {
             log_untrusted(peer, at, why);
-            let (asked, found) = (Instant::now(), Contact::Refused);
-            all.insert((peer, at), Answerer { asked, found, is_untrusted: true });
+            all.insert((peer, at), Answerer::new(Contact::Refused, true));
         }
         Contact::Refused
     }
@@ -258,6 +262,10 @@ impl Answerers {
 }
 
 impl Answerer {
+    fn new(found: Contact, is_untrusted: bool) -> Answerer {
+        Answerer { asked: Instant::now(), found, is_untrusted, has_failed_once: false }
+    }
+
     async fn ask(client: &dyn MemberClient, me: NodeId, peer: NodeId, at: IpAddr) -> Answerer {
         let begun = Instant::now();
         let said = client.node_at(me, at).await;
@@ -274,7 +282,7 @@ impl Answerer {
         } else if found != Contact::Accepted(at) {
             tracing::warn!(%peer, %at, "another node, or none, answers at this member's address: it does not count for quorum");
         }
-        Answerer { asked: Instant::now(), found, is_untrusted }
+        Answerer::new(found, is_untrusted)
     }
 }
 
@@ -371,6 +379,24 @@ mod tests {
         // Stock's daemon does not say, and a frozen one says nothing.
         check(Ok(None), 0, accepted).await;
         check(Err(Unanswered::Away), 10, accepted).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_failed_question_is_repeated_at_the_next_count() {
+        let accepted = Contact::Accepted([192, 0, 2, 1].into());
+        let after = async |failures: usize| {
+            let answerers = Arc::new(Answerers::default());
+            let mut found = accepted;
+            for count in 0..4 {
+                let says = if count < failures { Err(Unanswered::Away) } else { Ok(Some(OTHER)) };
+                let client: Arc<dyn MemberClient> = Arc::new(Says(says, Duration::ZERO));
+                found = answerers.judge(&client, ME, OTHER, accepted);
+                sleep(PAUSE).await;
+            }
+            found
+        };
+        assert_eq!(after(1).await, accepted);
+        assert_eq!(after(2).await, Contact::Refused, "further ones wait, for the log's sake");
     }
 
     #[tokio::test(start_paused = true)]
