@@ -112,26 +112,19 @@ impl Engine {
         op: &'a dyn Operation,
         reply: &'a mut Dict,
     ) -> BoxFuture<'a, Result<String, Refusal>> {
-        Box::pin(self.run_again_after_collisions(author, op, reply))
-    }
-
-    async fn run_again_after_collisions(
-        &self,
-        author: &ChangeAuthor,
-        op: &dyn Operation,
-        reply: &mut Dict,
-    ) -> Result<String, Refusal> {
-        let until = Instant::now() + COLLISION_TIMEOUT;
-        let mut outcome = self.run_to_end(author, op, reply).await;
-        while outcome.as_ref().is_err_and(|no| op.tries_again(no)) && Instant::now() < until {
-            // The pause is random, so that the two commands do not meet again.
-            let chance = (self.nodes.local.host.random() % 1000) as f64 / 1000.0;
-            tokio::time::sleep(COLLISION_PAUSE_MAX.mul_f64(chance)).await;
-            outcome = self.run_to_end(author, op, reply).await;
-        }
-        outcome.map_err(|refusal| {
-            let stock = self.store.stock_members.names(&self.store.view());
-            with_exchange(refusal, &stock, self.store.away_for().is_some())
+        Box::pin(async move {
+            let until = Instant::now() + COLLISION_TIMEOUT;
+            let mut outcome = self.run_to_end(author, op, reply).await;
+            while outcome.as_ref().is_err_and(|no| op.tries_again(no)) && Instant::now() < until {
+                // The pause is random, so that the two commands do not meet again.
+                let chance = (self.nodes.local.host.random() % 1000) as f64 / 1000.0;
+                tokio::time::sleep(COLLISION_PAUSE_MAX.mul_f64(chance)).await;
+                outcome = self.run_to_end(author, op, reply).await;
+            }
+            outcome.map_err(|refusal| {
+                let stock = self.store.stock_members.names(&self.store.view());
+                with_exchange(refusal, &stock, self.store.away_for().is_some())
+            })
         })
     }
 
