@@ -38,7 +38,8 @@ fn changes_after_a_new_beginning_hide_none_that_it_has_missed() {
     field.until("the second has both", SETTLE, |field| {
         field.node(2).read("/var/lib/glusterd/options").contains("60%")
     });
-    field.mount("v");
+    // With the third node among its servers the mount would go there after six seconds, and lose a brick (docs/review.md).
+    field.must_mount("mount -t glusterfs node1:/v /mnt/m");
     let (writer, ran) = (Writer::begin(&field.client), bricks(&field));
     field.each(&[1, 2], |node| field.node(node).end("TERM"));
     field.with_service_stopped("rm -r /run/etcd");
