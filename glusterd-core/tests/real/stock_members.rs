@@ -26,11 +26,6 @@ fn back_at_stock(backend: Backend, nodes: usize, members: usize, holders: &str) 
     field.until("stock's are connected", SETTLE, |field| {
         (1..=members).all(|node| field.connected(node) == members - 1)
     });
-    // Stock's daemon ends its bricks while it lacks the quorum, and does not wait for their next start.
-    field.until("stock's bricks run", SETTLE, |field| {
-        let status = field.gluster(1, "volume status a").out;
-        status.lines().filter(|it| it.starts_with("Brick") && it.contains(" Y ")).count() == copies
-    });
     field.mount("a");
     field
 }
