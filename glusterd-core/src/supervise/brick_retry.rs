@@ -5,6 +5,7 @@
 
 use super::brick::{self, Move};
 use super::record::{BrickKey, BrickRecord, BrickRecords, BrickRetry, State};
+use super::retry_pause::retry_pause;
 use super::service::has_bitrot;
 use super::supervisor::Supervisor;
 use crate::host::{OperatorEvent, in_own_task};
@@ -16,15 +17,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-const FIRST_PAUSE: Duration = Duration::from_secs(5);
-const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 /// Between a brick's end and the change that puts another one in its place.
 pub(super) const REPLACED_MAX: Duration = Duration::from_secs(60);
 
 fn next_retry(before: Option<&BrickRetry>, why: &str, now: Instant) -> BrickRetry {
     let failures = before.map_or(0, |before| before.failures) + 1;
-    let factor = 1u32 << (failures - 1).min(10);
-    let pause = (FIRST_PAUSE * factor).min(LONGEST_PAUSE);
+    let pause = retry_pause(failures);
     BrickRetry { failures, again: now + pause, why: why.to_owned(), is_suspended: false }
 }
 

@@ -46,6 +46,7 @@ mod replication_status;
 mod replication_trouble;
 mod replication_work;
 mod retired;
+mod retry_pause;
 mod rsync;
 #[cfg(test)]
 pub(crate) mod sample;

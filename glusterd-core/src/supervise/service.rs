@@ -315,6 +315,8 @@ pub struct ServiceRecord {
     pub stamp: Stamp,
     pub topology: u64,
     pub pid_file: String,
+    /// It is dead because its launch has failed.
+    pub has_not_started: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,7 +11,13 @@ fn record(what: &str, stamp: &Stamp, topology: u64) -> ServiceRecord {
         "dead" => State::Dead,
         _ => State::Stopped,
     };
-    ServiceRecord { state, stamp: stamp.clone(), topology, pid_file: "/p".into() }
+    ServiceRecord {
+        state,
+        stamp: stamp.clone(),
+        topology,
+        pid_file: "/p".into(),
+        has_not_started: false,
+    }
 }
 
 #[test]

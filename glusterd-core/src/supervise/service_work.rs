@@ -15,6 +15,7 @@ use crate::store::View;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// The commands of all volumes wait meanwhile. Stock's daemon kills a service after a tenth of a second.
 pub(super) const END_BOUND: Duration = Duration::from_secs(3);
@@ -35,6 +36,9 @@ impl Supervisor {
         let work = async |view: Arc<View>| {
             let mut failures = self.converge_shd(&view).await;
             failures.extend(self.converge_services(&view).await);
+            if !failures.is_empty() {
+                self.service_retry.lock().plan(Instant::now());
+            }
             failures
         };
         self.serving.once_for_all(view, work).await
@@ -68,7 +72,8 @@ impl Supervisor {
         }
     }
 
-    /// Starts those again that have died and for which writes wait, and a self-heal daemon that has crashed. `false`: there was none.
+    /// Starts those again that have died and for which writes wait, a self-heal daemon that has crashed, and all that have not come up.
+    /// `false`: there was none.
     /// Nothing is started while all bricks of the node are down, as after `stop-all-gluster-processes.sh`.
     pub async fn restart_services(self: &Arc<Supervisor>, view: &Arc<View>) -> bool {
         let states: Vec<State> = self.bricks.lock().values().map(|it| it.state.clone()).collect();
@@ -82,7 +87,29 @@ impl Supervisor {
                 has_tried |= self.serving.alone(self.restart_service(view, service)).await;
             }
         }
-        has_tried | self.restart_shd(view).await
+        has_tried | self.restart_shd(view).await | self.retry_services(view).await
+    }
+
+    /// Whether it was due. What has run and was ended stays down.
+    async fn retry_services(self: &Arc<Supervisor>, view: &Arc<View>) -> bool {
+        if !self.service_retry.lock().take_due(Instant::now()) {
+            return false;
+        }
+        // A dead one is started when its stamp is another one.
+        let forget_stamps = async {
+            let mut services = self.services.lock();
+            services.values_mut().filter(|it| it.has_not_started).for_each(|it| it.stamp.clear());
+            self.shd
+                .lock()
+                .iter_mut()
+                .filter(|it| it.has_not_started())
+                .for_each(|it| it.stamp.clear());
+        };
+        self.serving.alone(forget_stamps).await;
+        if self.serve(view.clone()).await.is_empty() {
+            self.service_retry.lock().succeed();
+        }
+        true
     }
 
     /// Whether it was tried. One whose volumes have changed is left to the turn that has written their volfiles.
@@ -174,7 +201,8 @@ impl Supervisor {
     ) -> Result<(), String> {
         let state = outcome.clone().map_or(State::Dead, State::Running);
         let pid_file = service.pid_file(self.host.dirs());
-        let record = ServiceRecord { state, stamp, topology, pid_file };
+        let record =
+            ServiceRecord { state, stamp, topology, pid_file, has_not_started: outcome.is_err() };
         self.services.lock().insert(key(service), record);
         self.processes_changed();
         if let Ok(running) = &outcome {
@@ -225,8 +253,13 @@ impl Supervisor {
         self.end_service(view, service).await?;
         let pid_file = service.pid_file(self.host.dirs());
         let gone = service.volume.is_some_and(|name| view.volume(name).is_none());
-        let stopped =
-            ServiceRecord { state: State::Stopped, stamp: Vec::new(), topology: 0, pid_file };
+        let stopped = ServiceRecord {
+            state: State::Stopped,
+            stamp: Vec::new(),
+            topology: 0,
+            pid_file,
+            has_not_started: false,
+        };
         let mut services = self.services.lock();
         match gone {
             true => services.remove(&key(service)),

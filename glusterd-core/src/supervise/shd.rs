@@ -33,6 +33,13 @@ pub struct ShdRecord {
     pub stamp: Stamp,
 }
 
+impl ShdRecord {
+    /// Whether it is dead because its launch has failed. One that ran has had a volume.
+    pub fn has_not_started(&self) -> bool {
+        self.state == State::Dead && self.served.is_empty()
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ShdMove {
     /// Ends the process of a former daemon; the first thing a new daemon does.

@@ -90,7 +90,9 @@ impl Supervisor {
             }
             tracing::warn!(log, "the self-heal daemon has crashed, and is started again");
             self.shd.lock().iter_mut().for_each(|record| record.state = State::Stopped);
-            self.converge_shd(&view).await;
+            if !self.converge_shd(&view).await.is_empty() {
+                self.service_retry.lock().plan(Instant::now());
+            }
             true
         };
         self.serving.alone(restart).await

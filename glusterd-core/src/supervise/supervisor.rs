@@ -12,6 +12,7 @@ use super::record::{
     BrickKey, BrickRecord, BrickRecords, Detach, Running, State, UnansweredAttach, WatchedVolumes,
 };
 use super::replication::{MonitorRecord, SessionKey};
+use super::retry_pause::ServiceRetry;
 use super::service::{SELF_HEAL, SERVICES, ServiceKey, ServiceKind, ServiceRecord, daemons_of};
 use super::serving::{Failure, Serving};
 use super::shd::{ShdRecord, ShdRestarts};
@@ -122,6 +123,7 @@ pub struct Supervisor {
     pub(super) reloading: Turns<i32>,
     pub(super) reloaded: Mutex<HashMap<i32, tokio::time::Instant>>,
     pub(super) serving: Serving,
+    pub(super) service_retry: Mutex<ServiceRetry>,
     pub(super) watched: Mutex<HashSet<Running>>,
     pub(super) tasks: Mutex<Vec<AbortOnDropHandle<()>>>,
     /// A volume's processes are changed by one task at a time.
@@ -172,6 +174,7 @@ impl Supervisor {
             reloading: Turns::default(),
             reloaded: Mutex::default(),
             serving: Serving::default(),
+            service_retry: Mutex::default(),
             watched: Mutex::default(),
             tasks: Mutex::default(),
             turns: Turns::default(),

@@ -200,6 +200,50 @@ async fn a_self_heal_daemon_that_ends_at_once_is_started_again() {
     assert_eq!(node.running(), ["v:/bricks/a", "v:/bricks/b", "v:glustershd"]);
 }
 
+/// What runs once the services have been looked at for a minute, as `tasks::repairs` does.
+async fn running_after_repairs(node: &SupervisedNode) -> Vec<String> {
+    for _ in 0..30 {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        node.supervisor.restart_services(&Arc::new(node.view.clone())).await;
+    }
+    node.running()
+}
+
+#[tokio::test(start_paused = true)]
+async fn services_that_did_not_start_are_tried_again_and_one_that_was_killed_is_not() {
+    let mut node = SupervisedNode::new(vec![volume("v", &["/bricks/a", "/bricks/b"])]).await;
+    node.converge().await;
+    node.host.kill(node.supervisor.service("glustershd", &name("v")).unwrap().pid);
+    node.until(|node| node.running().len() == 2).await;
+    assert_eq!(running_after_repairs(&node).await.len(), 2, "somebody has ended it");
+
+    node.change("v", |v| v.options.set("features.uss", "on"));
+    node.change("v", |v| v.version += 1);
+    node.host.write("/var/lib/glusterd/vols/v/v-snapd.vol", b"volume v").await.unwrap();
+    node.host.set_faults(Faults { launch_fails_percent: 100, ..Faults::default() });
+    assert_eq!(node.converge().await.len(), 2);
+    assert_eq!(node.converge().await, [""; 0], "other commands do not fail for it");
+    assert_eq!(running_after_repairs(&node).await.len(), 2);
+    assert!(node.host.launched().len() < 30, "the pauses grow");
+    node.host.set_faults(Faults::default());
+    let running = running_after_repairs(&node).await;
+    assert!(
+        ["v:glustershd", "v:snapd"].iter().all(|it| running.contains(&it.to_string())),
+        "{running:?}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_that_the_self_heal_daemon_did_not_take_is_offered_again() {
+    let volumes =
+        ["v", "w"].map(|it| volume(it, &[&format!("/bricks/{it}1"), &format!("/bricks/{it}2")]));
+    let node = SupervisedNode::new(volumes.into()).await;
+    *node.client.answer.lock() = -1;
+    assert!(!node.converge().await.is_empty());
+    *node.client.answer.lock() = 0;
+    assert!(running_after_repairs(&node).await.contains(&"w:glustershd".to_owned()));
+}
+
 /// Stopped from another node while this daemon was away.
 #[tokio::test]
 async fn a_new_daemon_ends_what_should_not_run() {

@@ -171,3 +171,26 @@ fn a_mount_over_the_working_directory_is_noticed_after_a_shortage() {
         it.node(3).sh("grep 'files are no longer at' /var/log/glusterfs/glusterd.log").exit == 0
     });
 }
+
+/// As when the machine is short of memory while the daemon restarts. The former build healed nothing there until the next change.
+#[test]
+fn services_that_could_not_be_started_come_later() {
+    let field = with_mounted("volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume bitrot v enable");
+    let (node, ran, writer) = (field.node(2), bricks(&field), Writer::begin(&field.client));
+    must(node, "touch /run/short");
+    node.intercept("/usr/sbin/glusterfsd", "-id", "[ ! -e /run/short ] || exit 1");
+    node.end("KILL");
+    field.start(2);
+    node.until("all have failed", SETTLE, |it| {
+        it.read("/var/log/glusterfs/glusterd.log").contains("service failed [{service=scrub}")
+    });
+    must(node, "rm /run/short");
+    node.until("they run", SETTLE, |it| {
+        let status = it.gluster("volume status v").out;
+        status.lines().filter(|it| it.contains("Daemon on localhost") && it.contains(" Y ")).count()
+            == 3
+    });
+    assert_eq!(bricks(&field), ran);
+    writer.end(&field.client);
+}
