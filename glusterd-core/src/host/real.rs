@@ -147,7 +147,7 @@ impl Host for RealHost {
         bytes_max: u64,
     ) -> io::Result<(u64, Vec<u8>)> {
         let path = path.to_owned();
-        blocking(move || files::read_part(&path, offset, bytes_max)).await
+        outlast_shortage(move || unless_short(files::read_part(&path, offset, bytes_max))).await
     }
 
     async fn write(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
