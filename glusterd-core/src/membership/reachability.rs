@@ -205,9 +205,6 @@ struct Answerer {
     found: Contact,
     /// Certificates have kept it from answering.
     is_untrusted: bool,
-    /// One question has failed, as when it meets a daemon that ends. The next count asks again, since bricks may end before
-    /// [`ASK_AGAIN`] is over.
-    has_failed_once: bool,
 }
 
 impl Answerers {
@@ -223,16 +220,13 @@ impl Answerers {
         let Contact::Accepted(at) = contact else { return contact };
         let mut all = self.0.lock();
         let known = all.get(&(peer, at)).copied();
-        if known.is_none_or(|it| it.has_failed_once || it.asked.elapsed() >= ASK_AGAIN) {
+        if known.is_none_or(|it| it.asked.elapsed() >= it.pause()) {
             let asked = Instant::now();
             let meanwhile = known.unwrap_or(Answerer::new(contact, false));
-            all.insert((peer, at), Answerer { asked, has_failed_once: false, ..meanwhile });
+            all.insert((peer, at), Answerer { asked, ..meanwhile });
             let (answerers, client) = (self.clone(), client.clone());
             tokio::spawn(async move {
-                let mut answerer = Answerer::ask(&*client, me, peer, at).await;
-                answerer.has_failed_once = answerer.found == Contact::Refused
-                    && meanwhile.found != Contact::Refused
-                    && !answerer.is_untrusted;
+                let answerer = meanwhile.ask_again(&*client, me, peer, at).await;
                 answerers.0.lock().insert((peer, at), answerer);
             });
         }
@@ -263,10 +257,21 @@ impl Answerers {
 
 impl Answerer {
     fn new(found: Contact, is_untrusted: bool) -> Answerer {
-        Answerer { asked: Instant::now(), found, is_untrusted, has_failed_once: false }
+        Answerer { asked: Instant::now(), found, is_untrusted }
     }
 
-    async fn ask(client: &dyn MemberClient, me: NodeId, peer: NodeId, at: IpAddr) -> Answerer {
+    /// Until the next question. One that has failed may have met a daemon that ended, and bricks end if its successor is missed for long.
+    fn pause(&self) -> Duration {
+        if self.found == Contact::Refused && !self.is_untrusted { PAUSE } else { ASK_AGAIN }
+    }
+
+    async fn ask_again(
+        self,
+        client: &dyn MemberClient,
+        me: NodeId,
+        peer: NodeId,
+        at: IpAddr,
+    ) -> Answerer {
         let begun = Instant::now();
         let said = client.node_at(me, at).await;
         let found = match &said {
@@ -279,7 +284,7 @@ impl Answerer {
         let is_untrusted = matches!(said, Err(Unanswered::Untrusted(_)));
         if let Err(Unanswered::Untrusted(why)) = said {
             log_untrusted(peer, at, &why);
-        } else if found != Contact::Accepted(at) {
+        } else if found != Contact::Accepted(at) && found != self.found {
             tracing::warn!(%peer, %at, "another node, or none, answers at this member's address: it does not count for quorum");
         }
         Answerer::new(found, is_untrusted)
@@ -382,12 +387,12 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_failed_question_is_repeated_at_the_next_count() {
+    async fn a_failed_question_is_repeated_at_the_next_count() {
         let accepted = Contact::Accepted([192, 0, 2, 1].into());
         let after = async |failures: usize| {
             let answerers = Arc::new(Answerers::default());
             let mut found = accepted;
-            for count in 0..4 {
+            for count in 0..failures + 2 {
                 let says = if count < failures { Err(Unanswered::Away) } else { Ok(Some(OTHER)) };
                 let client: Arc<dyn MemberClient> = Arc::new(Says(says, Duration::ZERO));
                 found = answerers.judge(&client, ME, OTHER, accepted);
@@ -396,7 +401,7 @@ mod tests {
             found
         };
         assert_eq!(after(1).await, accepted);
-        assert_eq!(after(2).await, Contact::Refused, "further ones wait, for the log's sake");
+        assert_eq!(after(3).await, accepted);
     }
 
     #[tokio::test(start_paused = true)]
