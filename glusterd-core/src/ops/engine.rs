@@ -6,21 +6,19 @@ use super::brick_lock::BrickLock;
 use super::command::{Access, NodeInfo, NodeRequests, Operation, PlanContext};
 use super::direct::DirectNodes;
 use super::mailbox::SESSION_BOUND;
-use super::node::CATCH_UP;
 use super::node_hooks::PreHooksRun;
 use super::patience::time_for;
 use super::pool_nodes::PoolNodes;
 use super::refusals::{
-    Away, busy, not_ready, refuse_beside_stock, refuse_without_quorum, refused, unreachable,
-    with_exchange,
+    Away, busy, refuse_beside_stock, refuse_without_quorum, refused, unreachable, with_exchange,
 };
-use crate::membership::{Trouble, settled_view};
+use crate::membership::Trouble;
 use crate::model::Refusal;
 use crate::rpc::Dict;
 use crate::store::history::ChangeAuthor;
-use crate::store::{CommitError, Freshness, Readiness, Store, VersionedView, View};
+use crate::store::{CommitError, Store, VersionedView};
 use crate::supervise::Turns;
-use coord_api::{Health, Retry, Revision};
+use coord_api::Retry;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -29,15 +27,7 @@ use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// Finding the other nodes of a pool and coming together with them takes less.
-const COMPARISON_TIMEOUT: Duration = Duration::from_secs(45);
-/// An event takes milliseconds.
-const NEWER_VIEW_TIMEOUT: Duration = Duration::from_secs(5);
 const CUT_OFF_PLANS_MAX: usize = 3;
-/// Losing a leader and finding another one takes less, on every service.
-const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
-/// A node has noticed within this time that the service is gone.
-const OUTAGE_NOTICED: Duration = Duration::from_secs(8);
 /// For commands that meet the same one on another node: see [`Operation::tries_again`].
 const COLLISION_TIMEOUT: Duration = Duration::from_secs(30);
 const COLLISION_PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -75,7 +65,7 @@ impl Engine {
         Engine { trouble: Some(trouble), ..self }
     }
 
-    fn away(&self) -> Away {
+    pub(super) fn away(&self) -> Away {
         let time = self.store.away_for();
         let own = self.trouble.as_ref().and_then(|why| why());
         let refusal = self.store.refusal();
@@ -140,7 +130,7 @@ impl Engine {
         let fresh = std::array::from_fn(|_| Uuid::new_v4());
         let direct = DirectNodes(&self.nodes);
         let nodes: &dyn NodeRequests = if author.is_anybody { &direct } else { &*self.nodes };
-        let mut newest = self.first_view(op, until).await;
+        let mut newest = self.first_view(op, until).await?;
         let (mut pre_hooks, begun, mut cut_off_plans) = (PreHooksRun::default(), Instant::now(), 0);
         loop {
             let versioned = self.admitted(op, newest.take(), until).await?;
@@ -286,110 +276,5 @@ impl Engine {
                 return Ok(versioned);
             }
         }
-    }
-
-    /// A view from which the configuration may be changed. A node that was detached while it was down is about to begin a new pool,
-    /// and would leave the change behind in its former one.
-    async fn changeable(
-        &self,
-        versioned: VersionedView,
-        until: Instant,
-    ) -> Result<VersionedView, Refusal> {
-        let versioned = self.writable(versioned, until).await?;
-        let Some(own) = self.nodes.local.own_store.as_deref().filter(|own| own.was_removed())
-        else {
-            return Ok(versioned);
-        };
-        settled_view(&self.store, Some(own)).await;
-        if own.was_removed() {
-            return Err(not_ready());
-        }
-        self.writable(self.store.versioned_view(), until).await
-    }
-
-    /// A current view of a node that is ready. Reads may show all there is where nothing can be written any more.
-    async fn writable(
-        &self,
-        mut versioned: VersionedView,
-        until: Instant,
-    ) -> Result<VersionedView, Refusal> {
-        if self.waited_until_ready(until).await? {
-            versioned = self.store.versioned_view();
-        }
-        if versioned.view.freshness == Freshness::Current && self.store.away_for().is_none() {
-            return Ok(versioned);
-        }
-        let mut current = self.current_again(until).await;
-        // The service may be back while the files are still compared with it, or have led to a hold.
-        if current.is_none()
-            && self.store.away_for().is_none()
-            && self.waited_until_ready(until).await?
-        {
-            current = self.current_again(until).await;
-        }
-        current.ok_or_else(|| unreachable(self.away()))
-    }
-
-    /// `false`: the node was ready, or the coordination service is out of reach. Refuses the command if
-    /// the configuration must not be changed.
-    async fn waited_until_ready(&self, until: Instant) -> Result<bool, Refusal> {
-        let mut readiness = self.store.readiness();
-        let until = until.min(Instant::now() + COMPARISON_TIMEOUT);
-        let mut waited = false;
-        loop {
-            match &*readiness.borrow_and_update() {
-                Readiness::Ready => return Ok(waited),
-                Readiness::Held(why) => return Err(Refusal::staged(why.to_string())),
-                Readiness::Comparing if self.store.away_for().is_some() => return Ok(waited),
-                Readiness::Comparing => waited = true,
-            }
-            if tokio::time::timeout_at(until, readiness.changed()).await.is_err() {
-                let away = self.away();
-                return Err(if away.why.is_some() { unreachable(away) } else { not_ready() });
-            }
-        }
-    }
-
-    /// `None`: the view that this node has is the newest that can be had.
-    async fn first_view(&self, op: &dyn Operation, until: Instant) -> Option<VersionedView> {
-        if op.is_continuation() {
-            return None;
-        }
-        let newest = self.caught_up(until).await;
-        let is_silent = newest.is_none()
-            && self.store.away_for().is_none()
-            && *self.store.readiness().borrow() == Readiness::Ready;
-        if !is_silent || !matches!(op.access(), Access::Change(_)) {
-            return newest;
-        }
-        // The service may be going. A change that was sent now would have an unknown outcome, and be looked for for a minute.
-        self.store
-            .caught_up(until.saturating_duration_since(Instant::now()).min(OUTAGE_NOTICED))
-            .await
-    }
-
-    /// With what commands on other nodes have done. A service that cannot say is not waited for long.
-    async fn caught_up(&self, until: Instant) -> Option<VersionedView> {
-        let left = until.saturating_duration_since(Instant::now());
-        self.store.caught_up(left.min(CATCH_UP)).await
-    }
-
-    /// A service that has just gone may be choosing another leader; one that is away longer is not
-    /// waited for.
-    pub(super) async fn current_again(&self, until: Instant) -> Option<VersionedView> {
-        let left = ELECTION_TIMEOUT.checked_sub(self.store.away_for().unwrap_or_default())?;
-        let until = until.min(Instant::now() + left);
-        let mut health = self.store.coordinator().health();
-        let well = health.wait_for(|health| *health == Health::Ok);
-        tokio::time::timeout_at(until, well).await.ok()?.ok()?;
-        self.store.wait_for(Revision(0), until.saturating_duration_since(Instant::now())).await
-    }
-
-    /// Waits for the view that made a commit fail; its event may still be on the way. Not for long:
-    /// a conflict that no view explains is tried again.
-    pub(super) async fn newer_than(&self, versioned: &VersionedView, until: Instant) {
-        let is_newer = |now: &View| now.revision > versioned.view.revision;
-        let until = until.min(Instant::now() + NEWER_VIEW_TIMEOUT);
-        let _either_way_the_plan_is_made_anew = self.store.shows(until, is_newer).await;
     }
 }

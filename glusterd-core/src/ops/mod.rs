@@ -15,6 +15,7 @@ mod committed;
 mod concerned;
 mod conditional;
 mod converge;
+mod current_view;
 mod departures;
 mod direct;
 mod engine;

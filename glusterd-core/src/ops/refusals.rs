@@ -34,6 +34,14 @@ pub(super) fn busy() -> Refusal {
         .with_errno(errno::ANOTHER_TRANSACTION)
 }
 
+/// The coordination service answers, and its changes do not come.
+pub(super) fn behind() -> Refusal {
+    Refusal::staged(
+        "This node has not heard of the pool's last change yet. Please try again after some time, or on another node.",
+    )
+    .with_errno(errno::ANOTHER_TRANSACTION)
+}
+
 /// Its files name nodes that it has not come together with yet.
 pub(super) fn not_ready() -> Refusal {
     Refusal::staged(

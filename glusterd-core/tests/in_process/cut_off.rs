@@ -155,3 +155,40 @@ fn a_node_that_is_held_says_why_it_cannot_take_a_change_back() {
     });
     assert!(refusal.text.contains("taken back (somebody has to decide"), "{refusal:?}");
 }
+
+/// Takes the option `user.a` away from the volume `v`. As many commands do, it changes nothing if that is so already.
+struct RemoveMark;
+
+#[async_trait]
+impl Operation for RemoveMark {
+    fn access(&self) -> Access {
+        Access::Change("v".to_owned())
+    }
+
+    async fn run(&self, cx: &PlanContext<'_>, _: &mut Dict) -> Result<Option<Commit>, Refusal> {
+        let mut volume = (**cx.view.volume("v").unwrap()).clone();
+        let has_it = volume.options.value("user.a").is_some();
+        volume.options.remove("user.a");
+        Ok(has_it.then(|| Commit::next_version(volume)))
+    }
+}
+
+/// The former build said success, and the option stayed.
+#[test]
+fn no_change_is_found_needless_on_a_node_that_knows_that_it_is_behind() {
+    let pool = formed(3, 247);
+    done(create(&pool, 0, "v"));
+    pool.settle();
+    let holds = &pool.nodes[1].service_faults.holds_changes;
+    holds.store(true, Ordering::Relaxed);
+    let (store, mut marked) = (&pool.parts(0).store, (**pool.view(0).volume("v").unwrap()).clone());
+    marked.options.set("user.a", "1");
+    pool.wait(store.commit(&store.versioned_view(), &Commit::next_version(marked).edits)).unwrap();
+    let remove = || pool.wait(pool.parts(1).engine.run(&RemoveMark, &mut Dict::new()));
+    let refusal = remove().unwrap_err();
+    assert!(refusal.text.contains("has not heard"), "{refusal:?}");
+    holds.store(false, Ordering::Relaxed);
+    remove().unwrap();
+    pool.settle();
+    assert_eq!(pool.view(0).volume("v").unwrap().options.value("user.a"), None);
+}

@@ -22,7 +22,7 @@ use glusterd_core::model::{BrickMount, NodeId, Peer};
 use glusterd_core::rpc::Dict;
 use glusterd_core::rpc::brick::{BrickAnswer, BrickProc};
 use glusterd_core::rpc::client::CallError;
-use glusterd_core::store::keys::{REGISTRY, RESPONSES};
+use glusterd_core::store::keys::{CONFIG, REGISTRY, RESPONSES};
 use glusterd_core::supervise::{ProcessCall, ProcessClient};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -435,6 +435,8 @@ pub struct ServiceFaults {
     pub gives_up_session: AtomicBool,
     /// A read of this key waits until somebody has written it, and watches that begin tell of each change a second late.
     pub overtaking_read: Mutex<Option<Key>>,
+    /// Watches tell of no change of the configuration meanwhile, though reads show it.
+    pub holds_changes: AtomicBool,
 }
 
 #[async_trait]
@@ -486,15 +488,19 @@ impl Coordinator for MortalCoordinator {
     }
 
     fn watch(&self, prefix: Prefix, opts: WatchOpts) -> BoxStream<WatchEvent> {
-        let events = self.inner.watch(prefix, opts);
-        if self.faults.overtaking_read.lock().is_none() {
-            return events;
-        }
-        Box::pin(events.then(async |event| {
-            if matches!(event, WatchEvent::Changes { .. }) {
-                tokio::time::sleep(Duration::from_secs(1)).await;
+        let (faults, is_of_config) = (self.faults.clone(), *prefix.space() == *CONFIG);
+        let is_late = faults.overtaking_read.lock().is_some();
+        Box::pin(self.inner.watch(prefix, opts).then(move |event| {
+            let (faults, is_change) = (faults.clone(), matches!(event, WatchEvent::Changes { .. }));
+            async move {
+                if is_change && is_late {
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                }
+                while is_change && is_of_config && faults.holds_changes.load(Ordering::Relaxed) {
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                }
+                event
             }
-            event
         }))
     }
 
