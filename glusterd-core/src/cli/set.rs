@@ -72,6 +72,18 @@ impl Operation for SetVolume {
         }
     }
 
+    /// The file of an export is written before the commit, and another node's `off` would take it for one that was left.
+    fn locks(&self) -> Vec<String> {
+        match self {
+            SetVolume::Set { volume, pairs, .. }
+                if pairs.iter().any(|(key, _)| key == EXPORTED) =>
+            {
+                vec![volume.clone()]
+            }
+            _ => Vec::new(),
+        }
+    }
+
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let (volume, pairs, special) = match self {
             SetVolume::Set { volume, pairs, special } => (volume, pairs, *special),
