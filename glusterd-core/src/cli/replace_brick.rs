@@ -361,10 +361,8 @@ impl Operation for ReplaceBrick {
 
     fn locks(&self) -> Vec<String> {
         let target = BrickSpec::parse(&self.target).map(|target| target.path);
-        match self.action {
-            ReplaceAction::ResetStart => Vec::new(),
-            _ => target.into_iter().chain([self.volume.clone()]).collect(),
-        }
+        let marked = target.filter(|_| self.action != ReplaceAction::ResetStart);
+        marked.into_iter().chain([self.volume.clone()]).collect()
     }
 
     fn moves_files(&self) -> bool {

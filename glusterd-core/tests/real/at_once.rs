@@ -31,6 +31,23 @@ fn changes_of_bricks_on_two_nodes_harm_neither_mounts_nor_marks() {
     }
 }
 
+/// With the former build each command counted on the other one's brick, and both were stopped.
+#[test]
+fn two_bricks_of_a_set_are_not_stopped_for_a_reset_at_once() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let writer = Writer::begin(&field.client);
+    let stop = |node: usize| {
+        field.gluster(node, &format!("volume reset-brick v node{node}:/srv/b/v start"))
+    };
+    let done = field.each(&[1, 2], stop);
+    assert_eq!(done.iter().filter(|it| it.exit == 0).count(), 1, "{done:?}");
+    assert!(done.iter().any(|it| it.err.contains("no quorum")), "{done:?}");
+    writer.end(&field.client);
+}
+
 /// The mount tries only every three seconds to reach the brick that has come back.
 #[test]
 fn bricks_that_are_reset_in_a_row_leave_mounts_their_quorum() {
