@@ -223,9 +223,8 @@ impl Listener {
             };
             let ends = ends(&accepted);
             let origin_of = self.origin_of.clone();
-            let Some(place) =
-                admission.enter(ends.0, other_end(&origin_of, ends, accepted.as_fd()))
-            else {
+            let Some(found) = other_end(&origin_of, ends, accepted.as_fd()) else { continue };
+            let Some(place) = admission.enter(ends.0, found) else {
                 warn!(peer = %ends.0, "too many connections, this one is closed");
                 continue;
             };
@@ -249,7 +248,8 @@ impl Listener {
                 let mut place = place;
                 if let Some(Ok(socket)) = waiting {
                     drop(place);
-                    match admission.enter(ends.0, other_end(&origin_of, ends, socket.as_fd())) {
+                    let found = other_end(&origin_of, ends, socket.as_fd());
+                    match found.and_then(|found| admission.enter(ends.0, found)) {
                         Some(known) => place = known,
                         None => return,
                     }
@@ -326,12 +326,13 @@ fn ends(accepted: &Accepted) -> (ConnectionPeer, Option<SocketAddr>) {
     }
 }
 
+/// `None`: the connection is to be closed. A brick that passed for a stranger would get no volfile for as long as it stays connected.
 fn other_end(
     origin_of: &OriginOf,
     ends: (ConnectionPeer, Option<SocketAddr>),
     socket: BorrowedFd<'_>,
-) -> OtherEnd {
-    match ends {
+) -> Option<OtherEnd> {
+    let found = match ends {
         // Nobody but root can open the socket.
         (ConnectionPeer::Unix, _) => OtherEnd { user: Some(0), ..Origin::Own.into() },
         (ConnectionPeer::Tcp(peer), Some(here)) => {
@@ -342,7 +343,8 @@ fn other_end(
             OtherEnd { called: Some(here.ip().to_canonical()), ..found }
         }
         (ConnectionPeer::Tcp(_), None) => Origin::Foreign.into(),
-    }
+    };
+    (!found.is_unknown).then_some(found)
 }
 
 fn failed(place: String, source: io::Error) -> ListenError {
@@ -392,10 +394,13 @@ mod tests {
         let (stream, peer) = listener.accept().await.unwrap();
         let ends = (ConnectionPeer::Tcp(peer), stream.local_addr().ok());
         let root: OriginOf = Arc::new(|_, _| Origin::Own.into());
-        assert_eq!(other_end(&root, ends, stream.as_fd()).origin, Origin::Own);
+        assert_eq!(other_end(&root, ends, stream.as_fd()).unwrap().origin, Origin::Own);
+        let unknown: OriginOf =
+            Arc::new(|_, _| OtherEnd { is_unknown: true, ..Origin::Foreign.into() });
+        assert_eq!(other_end(&unknown, ends, stream.as_fd()), None);
         sockopt::set_socket_linger(&caller, Some(Duration::ZERO)).unwrap();
         drop(caller);
         stream.readable().await.unwrap();
-        assert_eq!(other_end(&root, ends, stream.as_fd()).origin, Origin::Foreign);
+        assert_eq!(other_end(&root, ends, stream.as_fd()).unwrap().origin, Origin::Foreign);
     }
 }

@@ -70,10 +70,9 @@ impl MirrorSpecs {
         !shut_out.is_empty() && (self.has_mount)(volume.clone(), shut_out).await.unwrap_or(in_doubt)
     }
 
-    /// A name that is not resolved in time leads nowhere.
-    pub(super) async fn leads_to(&self, name: &str, ip: IpAddr) -> bool {
-        let found = timeout(WAYS_TIMEOUT, self.host.addresses(name)).await;
-        matches!(found, Ok(Ok(addresses)) if addresses.contains(&ip))
+    /// `None`: the name is not resolved in time.
+    pub(super) async fn leads_to(&self, name: &str, ip: IpAddr) -> Option<bool> {
+        Some(timeout(WAYS_TIMEOUT, self.host.addresses(name)).await.ok()?.ok()?.contains(&ip))
     }
 
     /// Whether the asker is on a machine of the pool. In doubt it is not.
@@ -170,6 +169,6 @@ impl MirrorSpecs {
         let allow = volume.options.value("auth.allow").unwrap_or_default();
         let lookups: Vec<_> =
             directory_host_names(allow).map(|name| self.leads_to(name, client)).collect();
-        admits_to_directory(allow, client) || join_all(lookups).await.contains(&true)
+        admits_to_directory(allow, client) || join_all(lookups).await.contains(&Some(true))
     }
 }

@@ -38,11 +38,13 @@ pub struct OtherEnd {
     pub socket: Option<u64>,
     /// The address of this machine to which it has connected. `None` for the unix socket.
     pub called: Option<IpAddr>,
+    /// It is on this machine, and the look at who holds it has failed. It may be a brick, for all that `origin` says.
+    pub is_unknown: bool,
 }
 
 impl From<Origin> for OtherEnd {
     fn from(origin: Origin) -> OtherEnd {
-        OtherEnd { origin, user: None, socket: None, called: None }
+        OtherEnd { origin, user: None, socket: None, called: None, is_unknown: false }
     }
 }
 
@@ -115,7 +117,8 @@ fn local(peer: SocketAddr, here: SocketAddr) -> OtherEnd {
             // A user can bring other errors about, as by using up descriptors.
             let never_tells =
                 matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied);
-            if never_tells { Origin::Own.into() } else { Origin::Foreign.into() }
+            let unknown = OtherEnd { is_unknown: true, ..Origin::Foreign.into() };
+            if never_tells { Origin::Own.into() } else { unknown }
         }
     }
 }

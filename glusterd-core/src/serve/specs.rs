@@ -93,18 +93,19 @@ pub struct MirrorSpecs {
 impl MirrorSpecs {
     /// Whether the volfile is of a brick of this node whose host name leads to the address. A brick calls its daemon by that name, and
     /// comes from that address if a router translates it. So may others, and the login of the shared storage would make them root.
-    async fn is_own_brick_at(&self, target: &VolfileTarget, ip: IpAddr) -> bool {
+    /// `None`: the name is not resolved.
+    async fn is_own_brick_at(&self, target: &VolfileTarget, ip: IpAddr) -> Option<bool> {
         let me = (self.view)().me;
         let own = brick_of(target).filter(|(_, brick)| brick.node == me);
         match own.filter(|(volume, _)| !volume.is_shared_storage()) {
             Some((_, brick)) => self.leads_to(&brick.host, ip).await,
-            None => false,
+            None => Some(false),
         }
     }
 
     async fn reader(&self, from: &Connection) -> VolfileReader {
         let Some(ip) = from.peer().ip() else { return VolfileReader::Root };
-        match self.host.is_local(&ip.to_string()).await.unwrap_or(false) {
+        match self.host.is_local(&ip.to_string()).await.unwrap_or(from.origin() == Origin::Own) {
             true if from.origin() == Origin::Own => VolfileReader::Root,
             true => VolfileReader::User,
             false => VolfileReader::Remote(ip),
@@ -170,7 +171,13 @@ impl MirrorSpecs {
             VolfileReader::Root => true,
             _ if !is_internal(&target, reader) => true,
             VolfileReader::User => false,
-            VolfileReader::Remote(ip) => self.is_own_brick_at(&target, ip).await,
+            VolfileReader::Remote(ip) => {
+                self.is_own_brick_at(&target, ip).await.unwrap_or_else(|| {
+                    // A brick that gets no volfile asks again only when it has connected again.
+                    from.close();
+                    false
+                })
+            }
         };
         if !is_for_reader {
             info!(id, ?reader, "a volfile of this node's own processes is not for others");
@@ -589,6 +596,19 @@ mod tests {
         check(&[file], "v1.former.d-b0", from(), Some(file)).await;
         check(&[file], "v1.former.d-b0", tcp("10.0.0.9"), None).await;
         check(&["v1-shd.vol"], "shd/v1", from(), None).await;
+    }
+
+    #[tokio::test]
+    async fn a_brick_whose_name_is_not_resolved_has_to_connect_again() {
+        let (mut source, _) = source_of(volume(), &["v1.vm.d-b0.vol"]).await;
+        let host = Arc::new(FakeHost::new(1));
+        source.host = host.clone();
+        for lacks_names in [false, true] {
+            host.set_faults(crate::host::fake::Faults { lacks_names, ..Default::default() });
+            let from = tcp("10.0.0.9");
+            assert!(source.spec("v1.vm.d-b0", &from, OP_VERSION_10).await.is_none());
+            assert_eq!(from.is_closed(), lacks_names);
+        }
     }
 
     #[tokio::test]

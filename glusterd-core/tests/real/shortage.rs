@@ -194,3 +194,27 @@ fn services_that_could_not_be_started_come_later() {
     assert_eq!(bricks(&field), ran);
     writer.end(&field.client);
 }
+
+/// The former build took the brick for a stranger from then on, and it got no option any more.
+#[test]
+fn a_brick_that_connects_in_a_shortage_gets_later_options() {
+    let field = with_mounted("volume create v node1:/srv/b/v force");
+    let node = field.node(1);
+    let mut starved = node.spawn(
+        "exec strace -f -o /run/trace -p $(cat /run/glusterd.pid) -e trace=socket,openat -e inject=socket,openat:error=EMFILE",
+    );
+    node.until("strace is there", SETTLE, |it| {
+        it.sh("! grep -q 'TracerPid:.0' /proc/$(cat /run/glusterd.pid)/task/*/status").exit == 0
+    });
+    // The brick connects again after three seconds.
+    must(node, "ss -K \"sport = :24007 and src 10.9.1.2 and dst 10.9.1.2\" | grep -q 24007");
+    node.until("its look fails", SETTLE, |it| {
+        it.sh("grep -q 'net/tcp.*INJECTED' /run/trace").exit == 0
+    });
+    must(node, "pkill -KILL -x strace");
+    starved.wait().unwrap();
+    field.must_soon(1, "volume set v storage.create-mask 0640");
+    field.until("the brick has the option", SETTLE, |field| {
+        field.client.sh("cd /mnt/m && rm -f f && touch f && stat -c %a f").out == "640\n"
+    });
+}

@@ -25,6 +25,8 @@ pub struct Faults {
     pub launch_fails_percent: u64,
     /// Processes do not end on TERM.
     pub ignores_term: bool,
+    /// Lookups of names fail.
+    pub lacks_names: bool,
     /// Of bricks that are not roomy.
     pub usage: BTreeMap<String, BrickUsage>,
 }
