@@ -5,6 +5,15 @@ use tokio::time::Instant;
 
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+/// Commands wait while services are tried. So a pause is this many times as long as a try that hangs.
+const PAUSE_PER_TRY: u32 = 10;
+
+/// Operators hear of a failure at the first one alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ServiceAttempt {
+    First,
+    Repeated,
+}
 
 /// After so many failures in a row, of which there is at least one.
 pub(super) fn retry_pause(failures: u32) -> Duration {
@@ -20,9 +29,10 @@ pub(super) struct ServiceRetry {
 }
 
 impl ServiceRetry {
-    /// A try that is planned already keeps its time.
-    pub fn plan(&mut self, now: Instant) {
-        self.again.get_or_insert(now + retry_pause(self.tries + 1));
+    /// After a failed try that has `begun` then. One that is planned already keeps its time.
+    pub fn plan(&mut self, begun: Instant) {
+        let pause = retry_pause(self.tries + 1).max(begun.elapsed() * PAUSE_PER_TRY);
+        self.again.get_or_insert(Instant::now() + pause);
     }
 
     /// Whether a try is due, which counts as made then.

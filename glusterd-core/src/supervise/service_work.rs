@@ -3,6 +3,7 @@
 use super::launch::LaunchContext;
 use super::notices::HEALER;
 use super::record::{Running, State};
+use super::retry_pause::ServiceAttempt;
 use super::service::{
     SCRUB, SERVICES, SNAPD, ServiceInstance, ServiceKey, ServiceKind, ServiceMove, ServiceRecord,
     ServiceScope, Stamp, decide, topology, wanted,
@@ -34,10 +35,11 @@ impl Supervisor {
 
     pub(super) async fn serve(self: &Arc<Supervisor>, view: Arc<View>) -> Arc<[Failure]> {
         let work = async |view: Arc<View>| {
-            let mut failures = self.converge_shd(&view).await;
+            let begun = Instant::now();
+            let mut failures = self.converge_shd(&view, ServiceAttempt::First).await;
             failures.extend(self.converge_services(&view).await);
             if !failures.is_empty() {
-                self.service_retry.lock().plan(Instant::now());
+                self.service_retry.lock().plan(begun);
             }
             failures
         };
@@ -90,26 +92,48 @@ impl Supervisor {
         has_tried | self.restart_shd(view).await | self.retry_services(view).await
     }
 
-    /// Whether it was due. What has run and was ended stays down.
+    /// Whether it was due. What has run and was ended stays down, and so does a bitrot daemon that was stopped for a leaving brick.
     async fn retry_services(self: &Arc<Supervisor>, view: &Arc<View>) -> bool {
         if !self.service_retry.lock().take_due(Instant::now()) {
             return false;
         }
-        // A dead one is started when its stamp is another one.
-        let forget_stamps = async {
-            let mut services = self.services.lock();
-            services.values_mut().filter(|it| it.has_not_started).for_each(|it| it.stamp.clear());
+        let retry = async {
+            let (begun, view) =
+                (Instant::now(), self.serving.newest().unwrap_or_else(|| view.clone()));
+            // A dead one is started when its stamp is another one.
             self.shd
                 .lock()
                 .iter_mut()
                 .filter(|it| it.has_not_started())
                 .for_each(|it| it.stamp.clear());
+            let failures = self.converge_shd(&view, ServiceAttempt::Repeated).await;
+            let mut why = failures.into_iter().next().map(|it| it.text);
+            for kind in SERVICES {
+                for name in self.volumes_of(kind, &view).await {
+                    let service = ServiceInstance { kind, volume: name.as_deref() };
+                    why = why.or(self.retry_service(&view, service).await.err());
+                }
+            }
+            let Some(why) = why else { return self.service_retry.lock().succeed() };
+            tracing::warn!(why, "a service has still not come up");
+            self.service_retry.lock().plan(begun);
         };
-        self.serving.alone(forget_stamps).await;
-        if self.serve(view.clone()).await.is_empty() {
-            self.service_retry.lock().succeed();
-        }
+        self.serving.alone(retry).await;
         true
+    }
+
+    async fn retry_service(
+        self: &Arc<Supervisor>,
+        view: &Arc<View>,
+        service: ServiceInstance<'_>,
+    ) -> Result<(), String> {
+        match self.services.lock().get_mut(&key(service)) {
+            Some(record) if record.state == State::Dead && record.has_not_started => {
+                record.stamp.clear()
+            }
+            _ => return Ok(()),
+        }
+        self.converge_service(view, service).await
     }
 
     /// Whether it was tried. One whose volumes have changed is left to the turn that has written their volfiles.

@@ -5,6 +5,7 @@ use super::launch::LaunchContext;
 use super::notices::HEALER;
 use super::process_client::ProcessCall;
 use super::record::{Running, State};
+use super::retry_pause::ServiceAttempt;
 use super::service::topology;
 use super::service_work::{END_BOUND, VOLFILE_BYTES_MAX};
 use super::serving::Failure;
@@ -25,7 +26,11 @@ const LAUNCH_TRIES: usize = 3;
 const LAUNCH_PAUSE: Duration = Duration::from_millis(500);
 
 impl Supervisor {
-    pub(super) async fn converge_shd(self: &Arc<Supervisor>, view: &View) -> Vec<Failure> {
+    pub(super) async fn converge_shd(
+        self: &Arc<Supervisor>,
+        view: &View,
+        attempt: ServiceAttempt,
+    ) -> Vec<Failure> {
         let mut failures = Vec::new();
         let (mut texts, mut shapes) = (BTreeMap::new(), BTreeMap::new());
         for volume in view.volumes.values().filter(|volume| shd::is_served(volume)) {
@@ -52,7 +57,9 @@ impl Supervisor {
             let (volume, begun) = (step.volume().cloned(), Instant::now());
             let is_call = matches!(step, ShdMove::Attach(_) | ShdMove::Detach(_));
             let Err(text) = self.perform_shd(view, step, &texts).await else { continue };
-            tracing::error!(?volume, text, "self-heal daemon");
+            if attempt == ServiceAttempt::First {
+                tracing::error!(?volume, text, "self-heal daemon");
+            }
             // A process that hangs heals nothing, and would keep all volumes with copies from starting.
             if is_call
                 && begun.elapsed() >= CALL_BOUND
@@ -62,7 +69,9 @@ impl Supervisor {
                 (moves, is_renewed) = (decide(), true);
                 continue;
             }
-            self.host.tell_operators(&OperatorEvent::ServiceFailed(HEALER));
+            if attempt == ServiceAttempt::First {
+                self.host.tell_operators(&OperatorEvent::ServiceFailed(HEALER));
+            }
             failures.push(Failure { volume, text });
         }
         let mut record = self.shd.lock();
@@ -71,6 +80,10 @@ impl Supervisor {
             served: BTreeMap::new(),
             stamp: Vec::new(),
         });
+        // Under another stamp it was to be started, so its former end does not count any more.
+        if record.state == State::Dead && record.stamp != stamp && !failures.is_empty() {
+            record.served.clear();
+        }
         record.stamp = stamp;
         failures
     }
@@ -90,8 +103,9 @@ impl Supervisor {
             }
             tracing::warn!(log, "the self-heal daemon has crashed, and is started again");
             self.shd.lock().iter_mut().for_each(|record| record.state = State::Stopped);
-            if !self.converge_shd(&view).await.is_empty() {
-                self.service_retry.lock().plan(Instant::now());
+            let begun = Instant::now();
+            if !self.converge_shd(&view, ServiceAttempt::First).await.is_empty() {
+                self.service_retry.lock().plan(begun);
             }
             true
         };

@@ -223,8 +223,10 @@ async fn services_that_did_not_start_are_tried_again_and_one_that_was_killed_is_
     node.host.set_faults(Faults { launch_fails_percent: 100, ..Faults::default() });
     assert_eq!(node.converge().await.len(), 2);
     assert_eq!(node.converge().await, [""; 0], "other commands do not fail for it");
+    let (launched, told) = (node.host.launched().len(), node.host.events().len());
     assert_eq!(running_after_repairs(&node).await.len(), 2);
-    assert!(node.host.launched().len() < 30, "the pauses grow");
+    assert!((4..=12).contains(&(node.host.launched().len() - launched)), "the pauses grow");
+    assert_eq!(node.host.events().len(), told, "operators have heard of it once");
     node.host.set_faults(Faults::default());
     let running = running_after_repairs(&node).await;
     assert!(
