@@ -287,7 +287,7 @@ impl Answerer {
         } else if found != Contact::Accepted(at) && found != self.found {
             tracing::warn!(%peer, %at, "another node, or none, answers at this member's address: it does not count for quorum");
         }
-        Answerer::new(found, is_untrusted)
+        Answerer { asked: begun, found, is_untrusted }
     }
 }
 
@@ -394,7 +394,7 @@ mod tests {
             let mut found = accepted;
             for count in 0..failures + 2 {
                 let says = if count < failures { Err(Unanswered::Away) } else { Ok(Some(OTHER)) };
-                let client: Arc<dyn MemberClient> = Arc::new(Says(says, Duration::ZERO));
+                let client: Arc<dyn MemberClient> = Arc::new(Says(says, PAUSE / 100));
                 found = answerers.judge(&client, ME, OTHER, accepted);
                 sleep(PAUSE).await;
             }

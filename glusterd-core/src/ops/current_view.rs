@@ -106,7 +106,7 @@ impl Engine {
         let patience = || until.saturating_duration_since(Instant::now()).min(OUTAGE_NOTICED);
         let Ok(last) = self.store.last_change(patience()).await else { return Ok(None) };
         match self.store.wait_for(last, patience()).await {
-            None if seems_well() => Err(behind()),
+            None if seems_well() && self.store.view().revision < last.0 => Err(behind()),
             newest => Ok(newest),
         }
     }
