@@ -300,10 +300,7 @@ impl Host for FakeHost {
     }
 
     async fn addresses(&self, host: &str) -> io::Result<Vec<std::net::IpAddr>> {
-        match self.state.lock().faults.lacks_names {
-            true => Err(io::ErrorKind::TimedOut.into()),
-            false => Ok(vec![address_of(host)]),
-        }
+        self.look_up_name().map(|()| vec![address_of(host)])
     }
 
     async fn name_of(&self, _address: std::net::IpAddr) -> Option<String> {

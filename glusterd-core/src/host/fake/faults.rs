@@ -36,6 +36,13 @@ impl FakeHost {
         self.state.lock().faults = faults;
     }
 
+    pub(super) fn look_up_name(&self) -> std::io::Result<()> {
+        match self.state.lock().faults.lacks_names {
+            true => Err(std::io::ErrorKind::TimedOut.into()),
+            false => Ok(()),
+        }
+    }
+
     /// Whether somebody takes connections there.
     pub fn set_reachable(&self, host: &str, reachable: bool) {
         let known = &mut self.state.lock().reachable;
