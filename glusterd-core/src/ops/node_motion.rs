@@ -358,6 +358,7 @@ mod tests {
             }),
             launching,
             adopted: false,
+            has_not_started: false,
         });
         let volume = view.volume("v").unwrap();
         assert_eq!(find(view, volume, observed.as_ref()), want);

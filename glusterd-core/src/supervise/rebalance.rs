@@ -27,6 +27,8 @@ pub struct RebalanceRecord {
     pub launching: bool,
     /// An earlier daemon started it: its last words may have gone there.
     pub adopted: bool,
+    /// It is not there because its launch has failed.
+    pub has_not_started: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -138,6 +140,7 @@ mod tests {
             asked_to_stop: false,
             launching: false,
             adopted: false,
+            has_not_started: false,
         });
         let finished = |id| id == Uuid::from_u128(9);
         assert_eq!(decide(Some(&v), ME, record.as_ref(), finished), want);
@@ -168,6 +171,7 @@ mod tests {
             asked_to_stop: false,
             launching: false,
             adopted: false,
+            has_not_started: false,
         };
         assert_eq!(decide(None, ME, Some(&record), |_| false), [Forget]);
     }

@@ -71,8 +71,10 @@ impl Supervisor {
             asked_to_stop: false,
             launching: true,
             adopted: false,
+            has_not_started: false,
         };
-        self.rebalances.lock().insert(volume.name.clone(), launching.clone());
+        let before = self.rebalances.lock().insert(volume.name.clone(), launching.clone());
+        let is_told = before.is_some_and(|it| it.task == task.id && it.has_not_started);
         self.processes_changed();
         let left = self.running_rebalance(view, &volume.name).await;
         let adopted = left.is_some();
@@ -86,10 +88,12 @@ impl Supervisor {
             Ok(Some(running)) => State::Running(running.clone()),
             Ok(None) | Err(_) => State::Dead,
         };
-        let record = RebalanceRecord { state, launching: false, adopted, ..launching };
+        let has_not_started = found.is_err();
+        let record =
+            RebalanceRecord { state, launching: false, adopted, has_not_started, ..launching };
         self.rebalances.lock().insert(volume.name.clone(), record);
         self.processes_changed();
-        if found.is_err() {
+        if has_not_started && !is_told {
             self.host.tell_operators(&OperatorEvent::RebalanceStartFailed(volume.name.clone()));
         }
         if let Some(running) = found? {
@@ -166,6 +170,7 @@ impl Supervisor {
                 asked_to_stop: true,
                 launching: false,
                 adopted: true,
+                has_not_started: false,
             };
             records.entry(volume.name.clone()).or_insert(found).asked_to_stop = true;
         }

@@ -50,6 +50,8 @@ pub struct ObservedRebalance {
     pub launching: bool,
     /// An earlier daemon started it: its last report may have gone there.
     pub adopted: bool,
+    /// It is not there because its launch has failed.
+    pub has_not_started: bool,
 }
 
 /// Something that should run here, and has ended by itself or could not be started.
@@ -301,8 +303,8 @@ impl Supervisor {
     pub fn rebalance(&self, volume: &VolumeName) -> Option<ObservedRebalance> {
         let record = self.rebalances.lock().get(volume)?.clone();
         let process = record.state.running().cloned();
-        let RebalanceRecord { task, launching, adopted, .. } = record;
-        Some(ObservedRebalance { task, process, launching, adopted })
+        let RebalanceRecord { task, launching, adopted, has_not_started, .. } = record;
+        Some(ObservedRebalance { task, process, launching, adopted, has_not_started })
     }
 
     /// Every rebalance process, running or ended, that this daemon has acted on.

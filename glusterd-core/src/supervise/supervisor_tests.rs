@@ -574,7 +574,13 @@ async fn a_task_has_a_process_until_it_is_over() {
     node.host.kill(first.pid);
     node.until(|node| rebalance(node).process.is_none()).await;
     node.converge().await;
-    let gone = |adopted| ObservedRebalance { task: id, process: None, launching: false, adopted };
+    let gone = |adopted| ObservedRebalance {
+        task: id,
+        process: None,
+        launching: false,
+        adopted,
+        has_not_started: false,
+    };
     assert_eq!(rebalance(&node), gone(true));
 
     // Of the first process is known what it said; the next one counts from zero.

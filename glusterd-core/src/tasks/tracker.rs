@@ -49,7 +49,7 @@ struct LastReport {
     gone_since: Option<Instant>,
     /// What it said may have been said to an earlier daemon.
     adopted: bool,
-    /// It has failed before it saw a file, while other nodes may still be starting.
+    /// It could not be launched, or has failed before it saw a file, while this node or others may still be starting.
     was_early: bool,
     /// Until when such a failure does not count. No command has made sure that all daemons are up when this daemon launches a process by itself.
     early_until: Option<Instant>,
@@ -70,6 +70,10 @@ fn time_of_repeat(repeats: u8) -> Instant {
 }
 
 impl LastReport {
+    fn is_early(&self) -> bool {
+        self.early_until.is_some_and(|until| Instant::now() < until)
+    }
+
     /// Whether the end of the process says nothing of how the task ends.
     fn is_inconclusive(&self) -> bool {
         self.adopted || self.was_early || self.missed_folders && self.repeats < REPEATS_MAX
@@ -150,6 +154,9 @@ impl TaskTracker {
                 *last = fresh;
             }
             last.adopted = observed.adopted;
+            if observed.has_not_started {
+                last.was_early = last.is_early();
+            }
             match observed.process.is_some() || observed.launching {
                 true => last.gone_since = None,
                 false => drop(last.gone_since.get_or_insert_with(Instant::now)),
@@ -169,8 +176,7 @@ impl TaskTracker {
         let now = RebalanceState::read(report);
         let has_failed_at_once =
             now.status == DefragStatus::Failed.code() && now.counts.scanned == 0;
-        last.was_early =
-            has_failed_at_once && last.early_until.is_some_and(|until| Instant::now() < until);
+        last.was_early = has_failed_at_once && last.is_early();
         if last.was_early {
             return tracing::info!(volume = %name, "the rebalance process does not reach all bricks yet");
         }

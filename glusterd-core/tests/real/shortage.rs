@@ -218,3 +218,28 @@ fn a_brick_that_connects_in_a_shortage_gets_later_options() {
         field.client.sh("cd /mnt/m && rm -f f && touch f && stat -c %a f").out == "640\n"
     });
 }
+
+/// The former build recorded the removal as failed for good.
+#[test]
+fn a_removal_goes_on_whose_process_cannot_be_launched_right_after_a_start() {
+    let field = with_mounted("volume create v node{1,2,3}:/srv/b/v force");
+    must(&field.client, "for n in $(seq 60); do echo $n > /mnt/m/f$n || exit; done");
+    let (node, leaving) = (field.node(2), "volume remove-brick v node2:/srv/b/v");
+    // The first process cannot get through, since its brick is frozen. The next two do not start.
+    let brick = "$(cat /run/gluster/vols/v/node*.pid)";
+    let first = format!(
+        "echo >> /run/launches; case $(wc -l < /run/launches) in 1) kill -STOP {brick};; 2|3) exit 1;; esac"
+    );
+    node.intercept("/usr/sbin/glusterfsd", "rebalance/v", &first);
+    field.must(1, &format!("{leaving} start"));
+    node.end("KILL");
+    must(node, &format!("pkill -KILL -f 'process-name [r]ebalance' && kill -CONT {brick}"));
+    field.start(2);
+    field.until("it has ended", SETTLE, |field| {
+        let status = field.gluster(1, &format!("{leaving} status")).out;
+        assert!(!status.contains("failed"), "{status}");
+        status.contains("completed")
+    });
+    assert_eq!(node.sh("find /srv/b/v -maxdepth 1 -name 'f*' ! -perm 1000").out, "");
+    assert_eq!(field.client.sh("cat /mnt/m/f* | wc -l").out, "60\n");
+}
