@@ -5,7 +5,7 @@
 use crate::membership::member;
 use crate::model::Refusal;
 use crate::options::{MASTERS, master_names};
-use crate::store::View;
+use crate::store::{Edit, View};
 use std::collections::BTreeSet;
 
 /// More make every change slower and survive nothing that seven do not.
@@ -16,12 +16,19 @@ const COUNT_MAX: usize = 7;
 /// # Errors
 /// What is wrong with them, for the user.
 pub fn check(view: &View, built_in: bool, pairs: &[(String, String)]) -> Result<(), Refusal> {
-    for (key, value) in pairs {
-        if view.options().resolve(key).is_ok_and(|opt| opt.key == MASTERS) {
-            check_value(view, built_in, value).map_err(Refusal::staged)?;
-        }
-    }
-    Ok(())
+    values(view, pairs).try_for_each(|it| check_value(view, built_in, it).map_err(Refusal::staged))
+}
+
+/// Edits that write the records of the named masters as they are, so that the change conflicts with a detach or a rename of one.
+pub fn unchanged_peers(view: &View, pairs: &[(String, String)]) -> Vec<Edit> {
+    let names = values(view, pairs).flat_map(master_names);
+    let nodes = BTreeSet::from_iter(names.filter_map(|name| member(view, name)));
+    nodes.iter().filter_map(|node| view.peers.get(node).cloned()).map(Edit::PutPeer).collect()
+}
+
+fn values<'a>(view: &'a View, pairs: &'a [(String, String)]) -> impl Iterator<Item = &'a str> {
+    let is_it = |key: &str| view.options().resolve(key).is_ok_and(|opt| opt.key == MASTERS);
+    pairs.iter().filter(move |(key, _)| is_it(key)).map(|(_, value)| &**value)
 }
 
 fn check_value(view: &View, built_in: bool, value: &str) -> Result<(), String> {

@@ -130,7 +130,9 @@ impl Operation for SetVolume {
         }
         let hooks =
             Some(CommandHooks::set(volume, pairs, storage_arguments(cx, pairs), &cx.node.workdir));
-        Ok(Some(Commit { hooks, first, fatal: Some(EXPORT_STAYS), ..commit(cx, change) }))
+        let mut commit = Commit { hooks, first, fatal: Some(EXPORT_STAYS), ..commit(cx, change) };
+        commit.edits.extend(masters::unchanged_peers(cx.view, pairs));
+        Ok(Some(commit))
     }
 
     fn ignores_quorum(&self) -> bool {

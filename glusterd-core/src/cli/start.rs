@@ -72,20 +72,26 @@ impl Operation for StartVolume {
             check_needs(cx, volume).await?;
         }
         common::put_id(cx.view, &self.volume, reply);
-        Ok(Some(self.commit(cx, volume)))
+        let mut commit = self.commit(cx, volume);
+        // As they were, so that this change conflicts with a start of one of them.
+        let others = under_other_names(cx.view, volume);
+        commit.edits.extend(others.map(|it| Edit::PutVolume(Box::new(it.clone()))));
+        Ok(Some(commit))
     }
 }
 
-/// A volume whose folder was copied in the files is in the pool under both names. Two processes on one folder share no locks, and
-/// the mark of the folder does not keep them apart, since both volumes have the same id.
-fn refuse_served_bricks(view: &View, volume: &Volume) -> Result<(), Refusal> {
-    let shares_brick = |other: &Volume| {
-        let is_own = |brick: &Brick| {
-            volume.bricks.iter().any(|own| (own.node, &own.path) == (brick.node, &brick.path))
-        };
-        other.name != volume.name && other.id == volume.id && other.bricks.iter().any(is_own)
+/// A volume whose folder was copied in the files is in the pool under both names.
+fn under_other_names<'a>(view: &'a View, volume: &'a Volume) -> impl Iterator<Item = &'a Volume> {
+    let is_own = |brick: &Brick| {
+        volume.bricks.iter().any(|own| (own.node, &own.path) == (brick.node, &brick.path))
     };
-    match view.started().find(|other| shares_brick(other)) {
+    let others = view.volumes.values().map(|it| &**it).filter(|it| it.name != volume.name);
+    others.filter(move |other| other.id == volume.id && other.bricks.iter().any(is_own))
+}
+
+/// Two processes on one folder share no locks, and the mark of the folder does not keep them apart, since both volumes have the same id.
+fn refuse_served_bricks(view: &View, volume: &Volume) -> Result<(), Refusal> {
+    match under_other_names(view, volume).find(|other| other.is_started()) {
         None => Ok(()),
         Some(other) => Err(Refusal::staged(format!(
             "Volume {} has the same id and bricks as {}, and is started. Only one of them can run: stop \
@@ -98,6 +104,8 @@ fn refuse_served_bricks(view: &View, volume: &Volume) -> Result<(), Refusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ops::NodeResponse;
+    use crate::ops::scripted::ScriptedNodes;
     use crate::supervise::sample;
 
     #[test]
@@ -109,5 +117,16 @@ mod tests {
             refuse_served_bricks(&view, &renamed).is_err()
         };
         assert_eq!([is_refused(Status::Started), is_refused(Status::Stopped)], [true, false]);
+    }
+
+    #[test]
+    fn a_start_writes_the_record_of_the_volumes_other_name() {
+        let former = Volume { status: Status::Stopped, ..sample::volume("former", &["/a"]) };
+        let renamed = Volume { name: sample::name("renamed"), ..former.clone() };
+        let view = sample::view(vec![former.clone(), renamed, sample::volume("w", &["/b"])]);
+        let nodes = ScriptedNodes::new(|_, _| NodeResponse::Done);
+        let start = StartVolume { volume: "renamed".to_owned(), force: true };
+        let edits = nodes.run(&start, &view, &mut Dict::new()).unwrap().unwrap().edits;
+        assert!(matches!(&edits[..], [_, Edit::PutVolume(it)] if **it == former), "{edits:?}");
     }
 }
