@@ -344,6 +344,9 @@ fn other_end(
         }
         (ConnectionPeer::Tcp(_), None) => Origin::Foreign.into(),
     };
+    if found.is_unknown {
+        warn!(peer = %ends.0, "not known whose connection it is, so it is closed");
+    }
     (!found.is_unknown).then_some(found)
 }
 

@@ -79,7 +79,9 @@ impl Origins {
         let mut own = self.own.lock();
         let known = own.as_ref().filter(|(at, _)| at.elapsed() < ADDRESSES_KEPT);
         if known.is_none() {
-            let listed = self.host.own_addresses().unwrap_or_default();
+            // Without descriptors they cannot be listed, and the former ones count.
+            let former = own.take().map(|(_, addresses)| addresses);
+            let listed = self.host.own_addresses().ok().or(former).unwrap_or_default();
             *own = Some((Instant::now(), listed));
         }
         own.as_ref().is_some_and(|(_, addresses)| addresses.contains(&ip))

@@ -105,7 +105,9 @@ impl MirrorSpecs {
 
     async fn reader(&self, from: &Connection) -> VolfileReader {
         let Some(ip) = from.peer().ip() else { return VolfileReader::Root };
-        match self.host.is_local(&ip.to_string()).await.unwrap_or(from.origin() == Origin::Own) {
+        // A user can make the look fail, and must not pass for a brick behind an address translation then.
+        let has_called_from_here = from.origin() == Origin::Own || from.user().is_some();
+        match self.host.is_local(&ip.to_string()).await.unwrap_or(has_called_from_here) {
             true if from.origin() == Origin::Own => VolfileReader::Root,
             true => VolfileReader::User,
             false => VolfileReader::Remote(ip),
