@@ -36,10 +36,11 @@ impl Supervisor {
         // The first look spares all other bricks the wait for the services. A daemon that is recorded as stopped may still be ending.
         if self.may_be_followed(view, volume) {
             let end = async {
-                let runs = self
+                // One that has not started could be tried again meanwhile.
+                let may_run = self
                     .service_record(BITROT_DAEMON)
-                    .is_none_or(|it| it.state.running().is_some());
-                if runs
+                    .is_none_or(|it| it.state.running().is_some() || it.has_not_started);
+                if may_run
                     && self.may_be_followed(view, volume)
                     && let Err(why) = self.end_service(view, BITROT_DAEMON).await
                 {

@@ -51,6 +51,9 @@ impl Supervisor {
         }
         self.heal_after_changes(view);
         let stamp = shd::served_stamp(view);
+        // Under another stamp it is to be started, so its former end does not count any more.
+        let is_due = |it: &&mut ShdRecord| it.state == State::Dead && it.stamp != stamp;
+        self.shd.lock().iter_mut().filter(is_due).for_each(|it| it.served.clear());
         let decide = || VecDeque::from(shd::decide(&shapes, &stamp, self.shd.lock().as_ref()));
         let (mut moves, mut is_renewed) = (decide(), false);
         while let Some(step) = moves.pop_front() {
@@ -80,10 +83,6 @@ impl Supervisor {
             served: BTreeMap::new(),
             stamp: Vec::new(),
         });
-        // Under another stamp it was to be started, so its former end does not count any more.
-        if record.state == State::Dead && record.stamp != stamp && !failures.is_empty() {
-            record.served.clear();
-        }
         record.stamp = stamp;
         failures
     }
