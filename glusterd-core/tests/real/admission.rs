@@ -12,7 +12,7 @@ use std::time::Duration;
 /// The load is measured for so long, in which no other test begins.
 const INTERVAL: Duration = Duration::from_millis(1500);
 /// A further test begins if the processors were idle for this share of an interval.
-const IDLE_PERCENT_MIN: u64 = 20;
+const IDLE_PERCENT_MIN: u64 = 10;
 /// So often in an interval the next test looks whether another one has ended.
 const STEPS: u32 = 15;
 
@@ -71,11 +71,12 @@ struct Ticks {
 }
 
 impl Ticks {
-    /// Source: proc_stat(5). The fourth of the first eight numbers is the idle time.
+    /// Source: proc_stat(5). The fourth of the first eight numbers is the idle time. The second is that of work with a low priority,
+    /// as the lints beside these tests, which gives way.
     fn now() -> Ticks {
         let text = std::fs::read_to_string("/proc/stat").unwrap();
         let numbers = text.split_whitespace().skip(1).take(8).map(|word| word.parse().unwrap());
         let numbers: Vec<u64> = numbers.collect();
-        Ticks { idle: numbers[3], all: numbers.iter().sum() }
+        Ticks { idle: numbers[3] + numbers[1], all: numbers.iter().sum() }
     }
 }
