@@ -63,7 +63,9 @@ pub struct Origins {
 
 impl Origins {
     pub fn new(host: Arc<dyn Host>, members: Arc<Members>) -> Origins {
-        Origins { host, members, own: Mutex::default() }
+        // They are listed now, so that there are former ones in the first shortage.
+        let own = Mutex::new(host.own_addresses().ok().map(|listed| (Instant::now(), listed)));
+        Origins { host, members, own }
     }
 
     pub fn of(&self, peer: SocketAddr, here: SocketAddr) -> OtherEnd {
