@@ -279,12 +279,18 @@ fn move_back_without_third(way_back: fn(&str, &str) -> String) {
 fn a_folder_that_is_deleted_in_zookeeper_is_named() {
     let field = pool(Backend::ZooKeeper);
     let (ran, writer) = (bricks(&field), Writer::begin(&field.client));
-    let delete = format!(
-        "java -cp /usr/share/java/zookeeper.jar:/usr/share/java/commons-cli.jar org.apache.zookeeper.ZooKeeperMain \
-         -server {}:2181 deleteall /gluster/-/answers",
-        field.service_address()
-    );
-    must(field.node(1), &delete);
+    let on_folder = |verb: &str| {
+        field.node(1).sh(&format!(
+            "java -cp /usr/share/java/zookeeper.jar:/usr/share/java/commons-cli.jar org.apache.zookeeper.ZooKeeperMain \
+             -server {}:2181 {verb} /gluster/-/answers",
+            field.service_address()
+        ))
+    };
+    // The deletion fails if a key comes or goes meanwhile, and its exit status does not always say so.
+    field.until("the folder is gone", SETTLE, |_| {
+        on_folder("deleteall");
+        on_folder("stat").err.contains("Node does not exist")
+    });
     for node in NODES {
         field.node(node).until("it says so", SETTLE, |it| {
             it.sh("glusterd coordinator status").out.contains("answers was deleted in ZooKeeper")
