@@ -225,7 +225,13 @@ impl ZkFollower {
         hub: &Hub,
         ticket: Option<Ticket>,
     ) -> Result<()> {
-        let (conn, now) = core.client.barrier(core.deadline(None)).await?;
+        let (conn, now) = match core.client.barrier(core.deadline(None)).await {
+            // It waits behind a long answer. No event is lost while the connection lasts, so the next proof will do.
+            Err(error) if error.kind == ErrorKind::Timeout && self.conn.is_connected() => {
+                return Ok(());
+            }
+            answered => answered?,
+        };
         if !Arc::ptr_eq(&conn, &self.conn) {
             self.lost = true;
             return Ok(());

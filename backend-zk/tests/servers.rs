@@ -4,8 +4,11 @@ use backend_zk::ZooKeeper;
 use conformance::servers::{Cluster, ZooKeeperOpts};
 use coord_api::*;
 use futures_util::StreamExt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
 async fn open(url: &str) -> Arc<dyn Coordinator> {
@@ -157,6 +160,54 @@ async fn an_idle_watch_lives_on() {
     assert!(quiet.is_err(), "an idle watch says nothing: {quiet:?}");
     put(&*c, "k", "v").await;
     assert!(matches!(next(&mut watch).await, WatchEvent::Changes { .. }));
+}
+
+/// The address of a link to `server` over which about 60 kB a second come back.
+async fn narrow_link(server: SocketAddr) -> SocketAddr {
+    async fn relay(client: TcpStream, server: SocketAddr) -> std::io::Result<()> {
+        let (mut requests, mut to_client) = client.into_split();
+        let (mut answers, mut to_server) = TcpStream::connect(server).await?.into_split();
+        tokio::spawn(async move { tokio::io::copy(&mut requests, &mut to_server).await });
+        let mut buffer = [0; 6000];
+        while let length @ 1.. = answers.read(&mut buffer).await? {
+            to_client.write_all(&buffer[..length]).await?;
+            tokio::time::sleep(Duration::from_millis(length as u64 / 60)).await;
+        }
+        Ok(())
+    }
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            tokio::spawn(relay(client, server));
+        }
+    });
+    address
+}
+
+/// The watch would otherwise read its whole space again, over the link that is too narrow already.
+#[tokio::test]
+async fn a_watch_lives_on_behind_a_long_answer() {
+    let cluster = Cluster::zookeeper(1, &ZooKeeperOpts::default()).unwrap();
+    let writer = open(&format!("zk://{}", cluster.hosts())).await;
+    let watched = Space::new("watched").unwrap();
+    for space in [&space(), &watched] {
+        writer.ensure_space(space, SpaceKind::Persistent).await.unwrap();
+    }
+    put(&*writer, "long", &"x".repeat(500_000)).await;
+    let c = open(&format!("zk://{}", narrow_link(cluster.addresses()[0]).await)).await;
+    let opts = WatchOpts { progress_every: Some(Duration::from_millis(200)), ..Default::default() };
+    let mut watch = c.watch(Prefix::all(&watched), opts);
+    while !matches!(next(&mut watch).await, WatchEvent::Synced { .. }) {}
+    c.get(&key("long"), ReadOpts::default().within(Duration::from_secs(60))).await.unwrap();
+    let after = put(&*writer, "k", "v").await;
+    loop {
+        match next(&mut watch).await {
+            WatchEvent::Progress { revision } if revision >= after => break,
+            WatchEvent::Progress { .. } => {}
+            other => panic!("{other:?}"),
+        }
+    }
 }
 
 /// Each event is one state, which the revisions of the writes tell.
