@@ -18,7 +18,7 @@ use crate::membership::{noted_generation, noted_node, noted_pool};
 use crate::model::{NodeId, set_daemon_port};
 use crate::rpc::join::BeginReq;
 use crate::store::transfer::{
-    Records, alive, forget_other_members, generation, pools, read_state, set_generation,
+    Records, alive, forget_other_members, generation, has_pool, pools, read_state, set_generation,
     set_members,
 };
 use crate::store::{Generation, LastChange, Pool};
@@ -192,16 +192,18 @@ impl Relocation {
         service: &NamedService<'_>,
         named: Option<Uuid>,
     ) -> anyhow::Result<Pool> {
-        let found = pools(&*service.store).await.with_context(|| service.url.to_owned())?;
+        let (store, url) = (&*service.store, || service.url.to_owned());
+        let is_there = async |pool| has_pool(store, pool).await.with_context(url);
         if let Some(pool) = named {
-            ensure!(found.contains_key(&pool), "{} has no pool {pool}", service.url);
+            ensure!(is_there(Pool(pool)).await?, "{} has no pool {pool}", service.url);
             return Ok(Pool(pool));
         }
-        if let Some(pool) =
-            noted_pool(&machine(&self.settings)).await.filter(|pool| found.contains_key(&pool.0))
+        if let Some(pool) = noted_pool(&machine(&self.settings)).await
+            && is_there(pool).await?
         {
             return Ok(pool);
         }
+        let found = pools(store).await.with_context(url)?;
         let in_use: Vec<Uuid> =
             found.iter().filter(|(_, in_use)| **in_use).map(|(pool, _)| *pool).collect();
         let candidates = if in_use.is_empty() { found.into_keys().collect() } else { in_use };

@@ -8,7 +8,7 @@ use super::own_store::OwnStore;
 use crate::model::{NodeId, Peer};
 use crate::rpc::join::{DumpPoolReq, FAILED, TextRsp};
 use crate::store::keys::HEALTH;
-use crate::store::transfer::{Records, pools};
+use crate::store::transfer::{Records, followed_pools};
 use crate::store::{Pool, Readiness, Store, View};
 use coord_api::{Coordinator, ErrorKind, Info, Key, Member, Txn};
 use serde::{Deserialize, Serialize};
@@ -75,7 +75,7 @@ pub struct StoredPool {
 
 /// The pools in a service, of which this node belongs to `own`; none if it does not answer soon.
 pub async fn pools_in(service: &dyn Coordinator, own: Option<Pool>) -> Vec<StoredPool> {
-    let found = tokio::time::timeout(READ_TIMEOUT, pools(service)).await;
+    let found = tokio::time::timeout(READ_TIMEOUT, followed_pools(service)).await;
     let status = |(uuid, in_use)| StoredPool { uuid, own: own == Some(Pool(uuid)), in_use };
     found.ok().and_then(Result::ok).unwrap_or_default().into_iter().map(status).collect()
 }

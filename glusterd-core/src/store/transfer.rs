@@ -4,9 +4,12 @@
 //! What is bound to sessions stays behind, and so do receipts: they mean nothing in another store.
 //! Nothing here knows what a record says; a newer daemon's records move as they are.
 
+mod followed;
 mod nodes;
+mod pools;
 
 pub use nodes::{alive, forget_other_members, set_members};
+pub use pools::{followed_pools, has_pool, pools};
 
 use super::generation::Generation;
 use super::keys::{ALIVE, CONFIG, Pool, RecordKind};
@@ -17,7 +20,7 @@ use crate::model::{FILE_COUNTER_MAX, Global, NodeId, Peer, VolumeSnapshot};
 use bytes::Bytes;
 use coord_api::{
     Coordinator, CoordinatorExt, Entry, ErrorKind, Key, Prefix, ReadOpts, SNAPSHOT_TIMEOUT,
-    Snapshot, SpaceKind, Txn, TxnOutcome, if_declared,
+    Snapshot, SpaceKind, Txn, TxnOutcome, WatchOpts, if_declared,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -96,10 +99,19 @@ impl Records {
     /// # Errors
     /// The records cannot be listed; `Corrupt` while the generation is unfinished.
     pub async fn read_whole(store: &dyn Coordinator, pool: Pool) -> coord_api::Result<Records> {
-        if generation(store, pool).await?.is_unfinished {
-            return Err(coord_api::Error::none(ErrorKind::Corrupt).because(UNFINISHED));
-        }
+        refuse_unfinished(store, pool).await?;
         Records::read(store, pool).await
+    }
+
+    /// As [`Records::read_whole`], for a daemon that follows the pool: etcd and ZooKeeper do not send it the records again.
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn read_followed(store: &dyn Coordinator, pool: Pool) -> coord_api::Result<Records> {
+        refuse_unfinished(store, pool).await?;
+        let mut found = followed::snapshot(store, pool.prefix(), WatchOpts::default()).await?;
+        found.entries.retain(|entry| is_moved(pool, &entry.key));
+        Ok(Records::of(pool, &found))
     }
 
     /// The pool's nodes with their names, as far as records of peers and bricks tell.
@@ -302,36 +314,24 @@ impl PendingTxns {
     }
 }
 
-/// The pools that have records in a store, and whether each is in use: has volumes, or more than one peer.
-///
-/// # Errors
-/// The records cannot be listed.
-pub async fn pools(store: &dyn Coordinator) -> coord_api::Result<BTreeMap<Uuid, bool>> {
-    let found = listed(store, &Prefix::all(&CONFIG)).await?;
-    let mut counts: BTreeMap<Uuid, (usize, usize)> = BTreeMap::new();
-    for key in found.entries.iter().map(|entry| &entry.key) {
-        let pool = key.name().split_once('.').and_then(|(pool, _)| Uuid::try_parse(pool).ok());
-        let Some(pool) = pool else { continue };
-        let (volumes, peers) = counts.entry(pool).or_default();
-        match Pool(pool).holds(key) {
-            RecordKind::Volume => *volumes += 1,
-            RecordKind::Peer => *peers += 1,
-            _ => {}
-        }
-    }
-    Ok(counts
-        .into_iter()
-        .map(|(pool, (volumes, peers))| (pool, volumes > 0 || peers > 1))
-        .collect())
-}
-
-/// Without the generation and the nodes' last changes, which each service has for itself.
 async fn records_of(store: &dyn Coordinator, pool: Pool) -> coord_api::Result<Snapshot> {
     let mut found = listed(store, &pool.prefix()).await?;
-    found
-        .entries
-        .retain(|entry| entry.key != pool.generation() && pool.writer_of(&entry.key).is_none());
+    found.entries.retain(|entry| is_moved(pool, &entry.key));
     Ok(found)
+}
+
+/// The generation and the nodes' last changes are not: each service has them for itself.
+fn is_moved(pool: Pool, key: &Key) -> bool {
+    *key != pool.generation() && pool.writer_of(key).is_none()
+}
+
+/// # Errors
+/// `Corrupt` while the generation is unfinished, and the errors of a read.
+async fn refuse_unfinished(store: &dyn Coordinator, pool: Pool) -> coord_api::Result<()> {
+    match generation(store, pool).await?.is_unfinished {
+        true => Err(coord_api::Error::none(ErrorKind::Corrupt).because(UNFINISHED)),
+        false => Ok(()),
+    }
 }
 
 /// The generation of the pool's configuration in a store.
@@ -438,6 +438,11 @@ mod tests {
         assert_eq!(all.write(&*store, false).await.unwrap(), 0);
         assert!(Records::read(&*store, other).await.unwrap().values.is_empty());
         assert_eq!(pools(&*store).await.unwrap(), [(pool().0, true)].into());
+        set_generation(&*store, pool(), &Generation::default()).await.unwrap();
+        assert_eq!(Records::read_followed(&*store, pool()).await.unwrap(), all);
+        assert_eq!(followed_pools(&*store).await.unwrap(), [(pool().0, true)].into());
+        assert!(has_pool(&*store, pool()).await.unwrap());
+        assert!(!has_pool(&*store, other).await.unwrap());
 
         let fewer = records(&[("volume.v1", b"new"), ("global", b"g")]);
         let error = fewer.write(&*store, false).await.unwrap_err();

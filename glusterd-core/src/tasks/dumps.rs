@@ -92,7 +92,7 @@ async fn dump_if_due(
     if !is_due(&times, now, schedule.every) {
         return Ok(());
     }
-    let records = match Records::read_whole(&**store.coordinator(), pool).await {
+    let records = match Records::read_followed(&**store.coordinator(), pool).await {
         Ok(records) => records,
         // The pool is told in other ways that its service is away.
         Err(error) if error.retry() == Retry::SameHandle => return Ok(()),

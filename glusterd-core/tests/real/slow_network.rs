@@ -66,6 +66,10 @@ fn await_caught_up(field: &Field, node: usize) {
 
 /// The records and their history take longer than other reads may.
 fn check_all_is_read(field: &Field, node: usize) {
+    // `dump` asks for this too. The daemon's later requests would wait behind the records, if it read them for it.
+    field.until("the status names the pool", SETTLE, |field| {
+        field.node(node).sh("glusterd coordinator status").out.contains("Pools:")
+    });
     must(field.node(node), &format!("glusterd coordinator dump {} /run/dump", named(field)));
     let history = field.node(node).sh("glusterd history last");
     assert!(history.out.contains("user.mark"), "{history:?}\n{}", field.logs());

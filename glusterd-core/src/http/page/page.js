@@ -223,6 +223,8 @@ async function undo(entry) {
   }
 }
 
+const historyRequest = { isUnderWay: false, isDue: false };
+
 async function showHistory() {
   const entries = await (await ask(`history?limit=${HISTORY_SHOWN}`)).json();
   at("history").replaceChildren(...entries.map((entry) => make("li", {},
@@ -231,6 +233,18 @@ async function showHistory() {
     make("p", { class: "soft" }, `${time(entry.at)}, ${entry.name || "somebody"}${entry.address ? ` from ${entry.address}` : ""} on ${entry.node || "this node"}`),
     ...entry.differences.map((one) => make("p", {}, `${one.volume || "pool"}: ${one.what}: ${one.before ?? "(nothing)"} → ${one.after ?? "(nothing)"}`)))));
   if (!entries.length) at("history").replaceChildren(make("li", { class: "soft" }, "Nothing was changed yet"));
+}
+
+/** The daemon reads the whole history for each request, so the changes that come during one share the next. */
+async function refreshHistory() {
+  historyRequest.isDue = true;
+  if (historyRequest.isUnderWay) return;
+  historyRequest.isUnderWay = true;
+  while (historyRequest.isDue) {
+    historyRequest.isDue = false;
+    await showHistory().catch(() => {});
+  }
+  historyRequest.isUnderWay = false;
 }
 
 function take(event) {
@@ -244,7 +258,7 @@ function take(event) {
   showTasks();
   // Findings and nodes colour bricks of any volume.
   showVolumes(event.complete || event.health || event.nodes ? null : new Set(event.volumes.map((volume) => volume.name)));
-  if (event.complete || event.volumes.length || event.deleted.length) showHistory().catch(() => {});
+  if (event.complete || event.volumes.length || event.deleted.length) refreshHistory();
   document.querySelectorAll("details.volume[open]").forEach((card) => {
     look(card.dataset.volume);
     if (!pool.trend.has(card.dataset.volume)) remember(card.dataset.volume);
