@@ -23,14 +23,19 @@ pub async fn check_shared_processes(
             continue;
         }
         let name = &after.name;
-        let answers =
-            cx.ask_all(holders(cx.view, after), FindNeighbours { volume: name.to_string() }).await;
+        let planned = Some((before.id.0, before.version));
+        let question = FindNeighbours { volume: name.to_string(), planned };
+        let answers = cx.ask_all(holders(cx.view, after), question).await;
         let names_of = |(node, names): (NodeId, Result<BTreeSet<String>, NodeError>)| {
             let warn = |error: &NodeError| tracing::warn!(%node, why = error.text(), "a node does not say which volumes share a process with {name}");
             names.inspect_err(warn).ok()
         };
         for other in answers.into_iter().filter_map(names_of).flatten() {
-            let Some(neighbour) = cx.view.any_volume(&other) else { continue };
+            let Some(neighbour) = cx.view.any_volume(&other) else {
+                return Err(Refusal::staged(format!(
+                    "Bricks of {name} share a process with those of {other}, which was just made or deleted. Try again"
+                )));
+            };
             let other =
                 neighbour.snapshot.as_ref().map_or(other, |of| format!("snapshot {}", of.snapshot));
             let apart = process_options_apart(after, neighbour);

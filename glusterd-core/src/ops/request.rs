@@ -235,8 +235,9 @@ requests! {{
     FindServed: FindServed { volume: String, } -> BTreeSet<String>;
     /// How many connections do the volume's mounts have to the daemon here, and to its bricks?
     CountMounts: CountMounts { volume: String, } -> super::MountConnections;
-    /// Which other volumes have bricks in one process with those of this one?
-    FindNeighbours: FindNeighbours { volume: String, } -> BTreeSet<String>;
+    /// Which other volumes have bricks in one process with those of this one? Let no further ones join while it has the `planned` id
+    /// and version.
+    FindNeighbours: FindNeighbours { volume: String, #[serde(default)] planned: Option<(Uuid, u32)>, } -> BTreeSet<String>;
     /// Which machines count as connected to the daemon here, for that volfile, and hear nothing from it?
     FindStranded: FindStranded { volume: String, } -> BTreeSet<String>;
     /// Name the pid of the volume's rebalance process here, also if its task was stopped.

@@ -84,7 +84,7 @@ impl LocalNode {
             NodeRequest::GetRunningTime(r) => response(r, self.running_time(&r.volume)),
             NodeRequest::FindMounts(r) => response(r, self.find_mounts(&r.volume).await),
             NodeRequest::FindNeighbours(r) => {
-                response(r, Ok(self.supervisor.neighbours(&r.volume)))
+                response(r, Ok(self.supervisor.neighbours(&r.volume, r.planned)))
             }
             NodeRequest::FindServed(r) => response(r, Ok(self.find_served(&r.volume).await)),
             NodeRequest::CountMounts(r) => response(r, self.count_mounts(&r.volume).await),

@@ -14,6 +14,7 @@ use crate::model::{Brick, Volume};
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
 use crate::store::View;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -192,13 +193,31 @@ impl Supervisor {
         let mut unfit = unfit.inspect_err(warn).ok()?;
         unfit.extend(self.unanswered_attaches.lock().values().map(|it| it.pid));
         loop {
-            let (key, running) =
-                brick::companion(view, volume, &brick.path, &self.bricks.lock(), &unfit)?;
+            let (key, running) = self.choose_companion(view, volume, brick, &unfit)?;
             if !self.calls_former_name(view, &key).await {
                 return Some(running);
             }
             unfit.insert(running.pid);
         }
+    }
+
+    /// Chooses and notes the choice in one step, so that [`Supervisor::neighbours`] either prevents it or sees it.
+    fn choose_companion(
+        &self,
+        view: &View,
+        volume: &Volume,
+        brick: &Brick,
+        unfit: &BTreeSet<i32>,
+    ) -> Option<(BrickKey, Running)> {
+        let (mut sharing, key) = (self.sharing.lock(), BrickKey::new(&volume.name, &brick.path));
+        let may_change = |it: &Volume| sharing.may_change(it);
+        let found =
+            brick::companion(view, volume, &brick.path, &self.bricks.lock(), unfit, may_change);
+        match &found {
+            Some((_, running)) => sharing.attaching.insert(key, running.pid),
+            None => sharing.attaching.remove(&key),
+        };
+        found
     }
 
     /// Makes the brick's next try due, which finds it in the process or not. One that was to be stopped meanwhile is taken out first.

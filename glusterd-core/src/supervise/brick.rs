@@ -187,13 +187,14 @@ fn mux_limit(view: &View) -> usize {
 }
 
 /// A running brick whose process may carry this one too: first of the same volume, then of others
-/// with equal options. `unfit`: processes that must not.
+/// with equal options. `unfit`: processes that must not. `may_change`: whether a volume is about to get other options.
 pub fn companion(
     view: &View,
     volume: &Volume,
     path: &str,
     records: &BrickRecords,
     unfit: &BTreeSet<i32>,
+    may_change: impl Fn(&Volume) -> bool,
 ) -> Option<(BrickKey, Running)> {
     // Another id for clients is told on the command line, for that brick alone.
     if !multiplexed(view) || view.told_id_of(volume) != volume.id {
@@ -220,6 +221,7 @@ pub fn companion(
         .filter(|other| {
             other.id != volume.id && other.is_shared_storage() == volume.is_shared_storage()
         })
+        .filter(|other| !may_change(volume) && !may_change(other))
         .filter(|other| agree(&other.options, &volume.options));
     in_volume(volume).or_else(|| others.into_iter().find_map(|other| in_volume(other)))
 }

@@ -198,7 +198,7 @@ fn check_companion(change: impl FnOnce(&mut Volume, &mut Volume, &mut View), wan
     change(&mut v, &mut w, &mut pool);
     let both = [v, w.clone()].map(|v| (v.name.clone(), std::sync::Arc::new(v)));
     pool.volumes = std::sync::Arc::new(both.into());
-    let found = companion(&pool, &w, "/b", &records, &[].into());
+    let found = companion(&pool, &w, "/b", &records, &[].into(), |_| false);
     assert_eq!(found.map(|(_, running)| running.pid), want);
 }
 
@@ -238,7 +238,7 @@ fn a_process_from_before_multiplexing_keeps_its_one_brick() {
     let (v, w) = (volume("v", &["/a"]), volume("w", &["/b"]));
     let records = [(BrickKey::new(&v.name, "/a"), record(&v, ALONE, 1, 7))].into();
     let pool = with_global(view(vec![v, w.clone()]), "cluster.brick-multiplex", "on");
-    assert_eq!(companion(&pool, &w, "/b", &records, &[].into()), None);
+    assert_eq!(companion(&pool, &w, "/b", &records, &[].into(), |_| false), None);
 }
 
 #[test]

@@ -9,6 +9,7 @@ use super::process_client::ProcessCall;
 use super::process_memory;
 use super::record::{BrickKey, BrickRecord, Running, State, bricks_of};
 use super::service::has_bitrot;
+use super::sharing::StartingBrick;
 use super::supervisor::Supervisor;
 use crate::host::OperatorEvent;
 use crate::model::{Brick, Volume, VolumeName};
@@ -69,6 +70,7 @@ impl Supervisor {
             Move::Stop(key) => self.stop_brick(view, &key).await?,
             Move::Start(key) => {
                 let Some((volume, brick)) = key.find(view) else { return Ok(()) };
+                let _starting = StartingBrick { sharing: &self.sharing, key: &key };
                 let outcome = self.start_brick(view, volume, brick, &key).await;
                 outcome.inspect_err(|why| self.start_failed(volume, brick, &key, why))?;
             }

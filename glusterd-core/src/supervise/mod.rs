@@ -54,6 +54,7 @@ mod service;
 mod service_work;
 mod serving;
 mod session_trouble;
+mod sharing;
 mod shd;
 mod shd_work;
 mod signer_work;

@@ -15,6 +15,7 @@ use super::replication::{MonitorRecord, SessionKey};
 use super::retry_pause::ServiceRetry;
 use super::service::{SELF_HEAL, SERVICES, ServiceKey, ServiceKind, ServiceRecord, daemons_of};
 use super::serving::{Failure, Serving};
+use super::sharing::Sharing;
 use super::shd::{ShdRecord, ShdRestarts};
 use super::signers::SignerRecord;
 use super::turns::Turns;
@@ -121,6 +122,8 @@ pub struct Supervisor {
     pub(super) launching_ports: Mutex<BTreeSet<u16>>,
     /// Held while a brick looks for a process to share.
     pub(super) multiplexing: tokio::sync::Mutex<()>,
+    /// Locked before `bricks`.
+    pub(super) sharing: Mutex<Sharing>,
     /// A process, known by its pid, is made to load a volfile for one leaving brick at a time; and when that began last.
     pub(super) reloading: Turns<i32>,
     pub(super) reloaded: Mutex<HashMap<i32, tokio::time::Instant>>,
@@ -173,6 +176,7 @@ impl Supervisor {
             launching: Semaphore::new(LAUNCHES_MAX),
             launching_ports: Mutex::default(),
             multiplexing: tokio::sync::Mutex::default(),
+            sharing: Mutex::default(),
             reloading: Turns::default(),
             reloaded: Mutex::default(),
             serving: Serving::default(),
@@ -190,21 +194,6 @@ impl Supervisor {
 
     pub(super) fn processes_changed(&self) {
         self.changed.send_modify(|count| *count += 1);
-    }
-
-    /// The other volumes that have a brick in a process with one of this volume.
-    pub fn neighbours(&self, volume: &str) -> BTreeSet<String> {
-        let records = self.bricks.lock();
-        let running = || {
-            records
-                .iter()
-                .filter_map(|(key, record)| Some((key.volume.as_str(), record.state.running()?)))
-        };
-        let own: Vec<&Running> = running().filter(|it| it.0 == volume).map(|it| it.1).collect();
-        running()
-            .filter(|(name, process)| *name != volume && own.contains(process))
-            .map(|it| it.0.to_owned())
-            .collect()
     }
 
     /// Starts and stops processes until they match `view`, for `volumes` or, if empty, for all that

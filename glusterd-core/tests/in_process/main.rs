@@ -16,6 +16,7 @@ mod moving;
 mod own_store;
 mod pool;
 mod renamed;
+mod sharing;
 mod snapshots;
 mod strangers;
 mod together;
