@@ -94,17 +94,24 @@ pub fn make_folder_of_root(path: &Path) -> io::Result<()> {
         return Ok(());
     }
     std::fs::set_permissions(path, Permissions::from_mode(mode & !0o022))?;
-    for entry in std::fs::read_dir(path)?.collect::<io::Result<Vec<_>>>()? {
-        // Others can also move something of root's here that they may write to.
-        let about = entry.metadata()?;
-        if about.uid() != 0 || !about.is_symlink() && about.mode() & 0o022 != 0 {
-            let aside = format!("{RENAMED}{}{}", Uuid::new_v4(), ending(&entry.file_name()));
-            let (entry, aside) = (entry.path(), path.join(aside));
-            tracing::warn!(entry = %entry.display(), aside = %aside.display(), "others have made it or can write to it, so it is renamed");
-            std::fs::rename(entry, aside)?;
-        }
+    let mut entries = std::fs::read_dir(path)?.collect::<io::Result<Vec<_>>>()?;
+    // A user can mount something on an entry, which then gives errors or hangs. Links cannot be mounted on, and go first.
+    entries.sort_by_key(|entry| !entry.file_type().is_ok_and(|it| it.is_symlink()));
+    // The next call finds the folder closed, so an error must not leave other entries as they are.
+    let outcomes = Vec::from_iter(entries.iter().map(rename_if_of_others));
+    outcomes.into_iter().collect()
+}
+
+fn rename_if_of_others(entry: &std::fs::DirEntry) -> io::Result<()> {
+    // Others can also move something of root's here that they may write to.
+    let about = entry.metadata()?;
+    if about.uid() == 0 && (about.is_symlink() || about.mode() & 0o022 == 0) {
+        return Ok(());
     }
-    Ok(())
+    let aside = format!("{RENAMED}{}{}", Uuid::new_v4(), ending(&entry.file_name()));
+    let (entry, aside) = (entry.path(), entry.path().with_file_name(aside));
+    tracing::warn!(entry = %entry.display(), aside = %aside.display(), "others have made it or can write to it, so it is renamed");
+    std::fs::rename(entry, aside)
 }
 
 /// Where [`make_folder_of_root`] has put an entry that was at `path`, if it has.

@@ -85,6 +85,7 @@ pub use release::{
 };
 pub use remount_watch::{RemountWatch, Remounted};
 pub use revocation_lists::revocation_periods;
+pub use shortage::is_shortage;
 pub use snapshot::{
     PlannedSnapshot, SnapshotDriver, SnapshotSpace, close_former_snapshot, driver_of,
     plan_snapshot, snapshot_under,

@@ -72,6 +72,6 @@ fn count_failure(failures: &mut u64, error: &io::Error) {
 }
 
 /// Whether the process or the machine has run out of descriptors or memory.
-pub(super) fn is_shortage(error: &io::Error) -> bool {
+pub fn is_shortage(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(EMFILE | ENFILE | ENOMEM))
 }

@@ -162,7 +162,7 @@ impl LocalNode {
         let bricks = Vec::from_iter(volume.local_bricks(view.me).map(|(_, brick)| brick.clone()));
         // A driver may mount something for its look and has to unmount it, also if the caller has hung up. With the turn such
         // callers leave one look behind at most.
-        let (host, turn) = (self.host.clone(), self.snapshot_work.turns.take(&volume.id.0).await);
+        let (host, turn) = (self.host.clone(), self.snapshot_work.looks.take(&volume.id.0).await);
         let look = in_own_task(async move {
             let _turn = turn;
             join_all(bricks.iter().map(|brick| space_of(&*host, brick))).await

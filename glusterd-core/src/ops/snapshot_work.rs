@@ -27,6 +27,8 @@ pub struct SnapshotWork {
     pub(super) is_closed: AtomicBool,
     /// The same brick snapshots are taken and removed by one task at a time.
     pub(super) turns: Turns<Uuid>,
+    /// The space of a volume is looked at by one task at a time. Held writers must not wait behind these looks.
+    pub(super) looks: Turns<Uuid>,
 }
 
 impl SnapshotWork {

@@ -115,14 +115,9 @@ impl MirrorSpecs {
     /// Whether `auth.reject` may turn clients of this machine away. A proxy would let them in with the login in its clients' volfile.
     pub(super) async fn is_rejected(&self, volume: &Volume) -> bool {
         let Some(reject) = volume.options.client_list("auth.reject") else { return false };
-        let names = Vec::from_iter(host_names(reject));
-        let lookups = Vec::from_iter(names.iter().map(|name| self.last_addresses(name)));
-        let (found, (sources, _)) = tokio::join!(join_all(lookups), self.sources(volume));
-        let is_left = |own: &IpAddr| {
-            let own = own.to_canonical();
-            let leads = found.iter().map(|addresses| addresses.contains(&own));
-            admits(None, Some(reject), own, &names.iter().copied().zip(leads).collect())
-        };
+        let (sources, _) = self.sources(volume).await;
+        // Any host name may: other nodes can resolve it otherwise than this one, where a user can make the lookup fail.
+        let is_left = |own: &IpAddr| admits(None, Some(reject), own.to_canonical(), &[].into());
         sources.is_empty() || !sources.iter().all(is_left)
     }
 

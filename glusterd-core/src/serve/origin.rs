@@ -3,7 +3,7 @@
 //! A connection between two addresses of one machine is asked of the kernel: it knows which user holds
 //! the other end. Facts: linux/inet_diag.h, linux/netlink.h.
 
-use crate::host::{Host, tcp_sockets};
+use crate::host::{Host, is_shortage, tcp_sockets};
 use crate::membership::Members;
 use nix::sys::socket::{
     AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, recv, sendto, socket,
@@ -38,13 +38,22 @@ pub struct OtherEnd {
     pub socket: Option<u64>,
     /// The address of this machine to which it has connected. `None` for the unix socket.
     pub called: Option<IpAddr>,
-    /// It is on this machine, and the look at who holds it has failed. It may be a brick, for all that `origin` says.
+    /// Its address is one of this machine's. The kernel may name no user all the same, as for a socket that is bound to an interface.
+    pub is_here: bool,
+    /// The look at where it is, or at who holds it, has failed. It may be a brick or a user, for all that `origin` says.
     pub is_unknown: bool,
 }
 
 impl From<Origin> for OtherEnd {
     fn from(origin: Origin) -> OtherEnd {
-        OtherEnd { origin, user: None, socket: None, called: None, is_unknown: false }
+        OtherEnd {
+            origin,
+            user: None,
+            socket: None,
+            called: None,
+            is_here: false,
+            is_unknown: false,
+        }
     }
 }
 
@@ -54,39 +63,54 @@ pub type OriginOf = Arc<dyn Fn(SocketAddr, SocketAddr) -> OtherEnd + Send + Sync
 /// Interfaces are listed at most this often; a connection from the address it goes to needs no list.
 const ADDRESSES_KEPT: Duration = Duration::from_secs(1);
 
+/// This machine's addresses, and when they were listed.
+#[derive(Default)]
+struct OwnAddresses(Option<(Instant, Vec<IpAddr>)>);
+
+impl OwnAddresses {
+    /// `None`: a shortage has kept them from being listed so far. Where they never can be, the machine has none.
+    fn current(&mut self, list: impl FnOnce() -> io::Result<Vec<IpAddr>>) -> Option<&[IpAddr]> {
+        if self.0.as_ref().is_none_or(|(at, _)| at.elapsed() >= ADDRESSES_KEPT) {
+            let former = self.0.take().map(|(_, addresses)| addresses);
+            let listed = match list() {
+                Ok(listed) => Some(listed),
+                Err(error) if is_shortage(&error) => former,
+                Err(_) => Some(former.unwrap_or_default()),
+            };
+            self.0 = listed.map(|listed| (Instant::now(), listed));
+        }
+        self.0.as_ref().map(|(_, addresses)| addresses.as_slice())
+    }
+}
+
 /// Knows this machine and the members of its pool.
 pub struct Origins {
     host: Arc<dyn Host>,
     members: Arc<Members>,
-    own: Mutex<Option<(Instant, Vec<IpAddr>)>>,
+    own: Mutex<OwnAddresses>,
 }
 
 impl Origins {
     pub fn new(host: Arc<dyn Host>, members: Arc<Members>) -> Origins {
+        let mut own = OwnAddresses::default();
         // They are listed now, so that there are former ones in the first shortage.
-        let own = Mutex::new(host.own_addresses().ok().map(|listed| (Instant::now(), listed)));
-        Origins { host, members, own }
+        own.current(|| host.own_addresses());
+        Origins { host, members, own: Mutex::new(own) }
     }
 
     pub fn of(&self, peer: SocketAddr, here: SocketAddr) -> OtherEnd {
         let (peer, here) = (canonical(peer), canonical(here));
-        if peer.ip().is_loopback() || peer.ip() == here.ip() || self.is_own(peer.ip()) {
-            return local(peer, here);
+        let is_plain = peer.ip().is_loopback() || peer.ip() == here.ip();
+        match if is_plain { Some(true) } else { self.is_own(peer.ip()) } {
+            Some(true) => local(peer, here),
+            Some(false) if self.members.are_at(peer.ip()) => Origin::Member.into(),
+            Some(false) => Origin::Foreign.into(),
+            None => OtherEnd { is_unknown: true, ..Origin::Foreign.into() },
         }
-        let is_member = self.members.are_at(peer.ip());
-        if is_member { Origin::Member.into() } else { Origin::Foreign.into() }
     }
 
-    fn is_own(&self, ip: IpAddr) -> bool {
-        let mut own = self.own.lock();
-        let known = own.as_ref().filter(|(at, _)| at.elapsed() < ADDRESSES_KEPT);
-        if known.is_none() {
-            // Without descriptors they cannot be listed, and the former ones count.
-            let former = own.take().map(|(_, addresses)| addresses);
-            let listed = self.host.own_addresses().ok().or(former).unwrap_or_default();
-            *own = Some((Instant::now(), listed));
-        }
-        own.as_ref().is_some_and(|(_, addresses)| addresses.contains(&ip))
+    fn is_own(&self, ip: IpAddr) -> Option<bool> {
+        Some(self.own.lock().current(|| self.host.own_addresses())?.contains(&ip))
     }
 }
 
@@ -108,7 +132,7 @@ fn canonical(address: SocketAddr) -> SocketAddr {
 
 /// A kernel that does not tell whose connection it is must not keep bricks from their daemon.
 fn local(peer: SocketAddr, here: SocketAddr) -> OtherEnd {
-    match owner(peer, here) {
+    let found = match owner(peer, here) {
         Ok(Owner::User { uid, socket }) => {
             let is_own = uid == 0 || uid == nix::unistd::geteuid().as_raw();
             let origin = if is_own { Origin::Own } else { Origin::Foreign };
@@ -124,7 +148,8 @@ fn local(peer: SocketAddr, here: SocketAddr) -> OtherEnd {
             let unknown = OtherEnd { is_unknown: true, ..Origin::Foreign.into() };
             if never_tells { Origin::Own.into() } else { unknown }
         }
-    }
+    };
+    OtherEnd { is_here: true, ..found }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -262,9 +287,10 @@ mod tests {
                 "{peer} {here}"
             );
             let own = OtherEnd { user: Some(me), socket: Some(socket), ..Origin::Own.into() };
-            assert_eq!(by_loopback(peer, here), own);
+            assert_eq!(by_loopback(peer, here), OtherEnd { is_here: true, ..own });
             drop(stream);
             await_closed(&peer.to_string(), || owner(peer, here).unwrap() == Owner::Nobody);
+            assert!(by_loopback(peer, here).is_here, "also without a user");
         }
         let far = "10.1.2.3:1023".parse().unwrap();
         let known = by_loopback(far, "10.1.2.4:24007".parse().unwrap());
@@ -283,6 +309,19 @@ mod tests {
         let _theirs = caller.connect(here).await.unwrap();
         let (_ours, peer) = listener.accept().unwrap();
         assert_eq!(by_loopback(peer, here).user, Some(nix::unistd::geteuid().as_raw()));
+    }
+
+    #[test]
+    fn addresses_are_not_known_until_a_shortage_has_let_them_be_listed() {
+        let failure = |errno: nix::errno::Errno| move || Err(errno.into());
+        let (short, listed) = (failure(nix::errno::Errno::EMFILE), [IpAddr::from([10, 0, 0, 1])]);
+        let mut own = OwnAddresses::default();
+        assert_eq!(own.current(short), None);
+        assert_eq!(own.current(|| Ok(listed.to_vec())), Some(&listed[..]));
+        let mut old = OwnAddresses(Some((Instant::now() - ADDRESSES_KEPT, listed.to_vec())));
+        assert_eq!(old.current(short), Some(&listed[..]));
+        let forbidden = failure(nix::errno::Errno::EAFNOSUPPORT);
+        assert_eq!(OwnAddresses::default().current(forbidden), Some(&[][..]));
     }
 
     #[test]

@@ -124,6 +124,11 @@ impl Connection {
         self.0.other_end.user
     }
 
+    /// Whether it comes from this machine, also where the kernel names no user.
+    pub fn is_here(&self) -> bool {
+        self.0.other_end.is_here || self.user().is_some()
+    }
+
     /// The address of this machine to which it has connected. `None` for the unix socket.
     pub fn called(&self) -> Option<IpAddr> {
         self.0.other_end.called

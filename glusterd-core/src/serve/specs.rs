@@ -106,7 +106,7 @@ impl MirrorSpecs {
     async fn reader(&self, from: &Connection) -> VolfileReader {
         let Some(ip) = from.peer().ip() else { return VolfileReader::Root };
         // A user can make the look fail, and must not pass for a brick behind an address translation then.
-        let has_called_from_here = from.origin() == Origin::Own || from.user().is_some();
+        let has_called_from_here = from.origin() == Origin::Own || from.is_here();
         match self.host.is_local(&ip.to_string()).await.unwrap_or(has_called_from_here) {
             true if from.origin() == Origin::Own => VolfileReader::Root,
             true => VolfileReader::User,
@@ -628,7 +628,8 @@ mod tests {
         check("10.0.0.8", "10.0.0.9", false).await;
         // A member.
         check("10.0.0.8", "10.0.0.2", false).await;
-        for (reject, want) in [("10.0.9.*,far", Some(file)), ("10.0.0.*", None)] {
+        for (reject, want) in [("10.0.9.*", Some(file)), ("10.0.9.*,far", None), ("10.0.0.*", None)]
+        {
             let mut volume = volume();
             volume.options.set("config.gfproxyd", "on");
             volume.options.set("auth.reject", reject);
