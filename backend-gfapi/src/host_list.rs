@@ -27,6 +27,6 @@ pub async fn check(driver: &dyn LogDriver, hosts: &[String]) -> Result<()> {
     let kept = String::from_utf8_lossy(&kept);
     Err(Error::none(ErrorKind::Misconfigured).because(format_args!(
         "these bricks were set up as gfapi://{kept}, not as gfapi://{ours}. Write the former line again; \
-         the README has the steps that change it"
+         the README of glusterd's sources has the steps that change it"
     )))
 }

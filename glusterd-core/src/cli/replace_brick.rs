@@ -35,7 +35,7 @@ use async_trait::async_trait;
 
 /// Follows stock's refusal beside a session that runs. The new brick's worker has no changelog of the time before.
 const DELETIONS_STAY: &str = "\nFiles that are deleted or renamed until the session runs again may keep their names at the other site. Pause \
-    such writers meanwhile, or see 'Replicating to another site' in operators.md.";
+    such writers meanwhile, or see 'Replicating to another site' in docs/operators.md of glusterd's sources.";
 
 /// In a request whose new brick no administrator has chosen: it is refused on the system's file system, where stock's `force` allows it.
 pub const REFUSES_ROOT_DEVICE: &str = "refuses-root-device";

@@ -29,8 +29,8 @@ const ANSWER: Duration = Duration::from_secs(2);
 pub async fn status(settings: &Settings, open: OpenUrl) -> anyhow::Result<CommandAnswer> {
     let Some(mut status) = service_status(settings, open).await? else {
         bail!(
-            "{NOT_HERE}, and this node's configuration is in its built-in store. 'glusterd coordinator \
-             force-new-quorum' says what the node has of it; without --yes it changes nothing"
+            "{NOT_HERE}, and this node's configuration is in its built-in store: start glusterd. If most masters are \
+             lost for good, 'glusterd coordinator force-new-quorum' says what the node has; without --yes it changes nothing"
         );
     };
     let asked = status.servers.iter().map(|server| answers(server.address.as_deref()));

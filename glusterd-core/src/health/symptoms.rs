@@ -100,12 +100,14 @@ fn disk_silent(node: &str, volume: &str, brick: &str) -> Finding {
         format!("The disk of the brick {brick} of {volume} does not answer, or gives errors");
     // An empty disk cannot be given to what came out of a snapshot.
     let exchange = match brick.contains(&format!(":{SNAPSHOT_MOUNTS}/")) {
-        true => format!("replace-brick {volume} {brick} HOST:/PATH commit force"),
-        false => format!("reset-brick {volume} {brick} start"),
+        true => format!(
+            "'gluster volume replace-brick {volume} {brick} HOST:/PATH commit force', in a volume without copies with 'add-brick' and \
+             'remove-brick ... force'"
+        ),
+        false => format!("'gluster volume reset-brick {volume} {brick} start'"),
     };
     let remedy = format!(
-        "Look at the disk and the kernel's log on {node} ('dmesg'); a disk that is lost is exchanged with \
-         'gluster volume {exchange}'"
+        "Look at the disk and the kernel's log on {node} ('dmesg'); a disk that is lost is exchanged with {exchange}"
     );
     of_volume(volume, finding("disk-silent", Severity::Error, brick, reason, remedy))
 }

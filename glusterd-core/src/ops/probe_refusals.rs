@@ -45,6 +45,7 @@ pub(super) fn same_uuid(name: &str, node: NodeId, other: Option<&Peer>) -> Strin
     };
     format!(
         "Peer uuid (host {name}) is same as {whose}: {node}. If one machine is a copy of the other, \
-         'gluster system:: uuid reset' on the copy gives it a uuid of its own"
+         'gluster system:: uuid reset' on the copy gives it a uuid of its own. That is refused on one with volumes or peers: stop glusterd there, \
+         and delete glusterd.info, peers/* and vols/* in its working directory"
     )
 }
