@@ -3,10 +3,10 @@
 
 use crate::conn::{Conn, ZkAccess};
 use crate::fault;
+use crate::folders::SpaceFolders;
 use crate::layout::ZkLayout;
 use coord_api::{Error, ErrorKind, Health, Result, Revision};
 use parking_lot::Mutex;
-use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -288,23 +288,6 @@ async fn barrier(
     result
 }
 
-/// The nodes below the namespace's root. None is ever deleted but by hand.
-#[derive(Default)]
-struct SpaceFolders {
-    seen: BTreeSet<String>,
-    lost: Option<String>,
-}
-
-impl SpaceFolders {
-    /// The first one that has been missing. It stays lost when another handle makes it again: what this one knows of its keys is void.
-    fn lost(&mut self, names: Vec<String>) -> Option<&str> {
-        let missing = self.seen.iter().find(|name| !names.contains(name)).cloned();
-        self.lost = self.lost.take().or(missing);
-        self.seen.extend(names);
-        self.lost.as_deref()
-    }
-}
-
 /// Asks the leader for a sign of life, which costs it no write (H1, H2).
 async fn watch_health(client: &SharedClient) {
     let every = client.access.detect / 4;
@@ -331,10 +314,10 @@ async fn watch_health(client: &SharedClient) {
                 let root = client.layout.root();
                 let asking = async {
                     conn.client.sync(root).await?;
-                    conn.client.list_children(root).await
+                    folders.look(&conn, root).await
                 };
                 match timeout(client.access.detect * 3 / 5, asking).await {
-                    Ok(Ok(names)) => match folders.lost(names) {
+                    Ok(Ok(())) => match folders.lost() {
                         Some(name) => Health::Degraded {
                             since,
                             why: format!(

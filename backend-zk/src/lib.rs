@@ -14,6 +14,7 @@ mod client;
 mod conn;
 mod core;
 mod fault;
+mod folders;
 mod follow;
 mod handle;
 mod known;

@@ -162,6 +162,33 @@ async fn an_idle_watch_lives_on() {
     assert!(matches!(next(&mut watch).await, WatchEvent::Changes { .. }));
 }
 
+#[tokio::test]
+async fn a_space_that_is_deleted_and_made_again_at_once_is_named() {
+    let cluster = Cluster::zookeeper(1, &ZooKeeperOpts::default()).unwrap();
+    let c = open(&format!("zk://{}/a", cluster.hosts())).await;
+    c.ensure_space(&space(), SpaceKind::Persistent).await.unwrap();
+    let by_hand = zookeeper_client::Client::connect(&cluster.hosts()).await.unwrap();
+    let (path, mut health) = ("/a/-/config", c.health());
+    let (kind, _) = by_hand.get_data(path).await.unwrap();
+    let options =
+        zookeeper_client::CreateMode::Persistent.with_acls(zookeeper_client::Acls::anyone_all());
+    // One transaction does both, so no look finds it missing. The handle may not have seen it yet, so that is repeated.
+    let renew = async {
+        loop {
+            let mut both = by_hand.new_multi_writer();
+            both.add_delete(path, None).unwrap();
+            both.add_create(path, &kind, &options).unwrap();
+            both.commit().await.unwrap();
+            tokio::time::sleep(Duration::from_millis(500)).await;
+        }
+    };
+    let is_named = |it: &Health| matches!(it, Health::Degraded { why, .. } if why.contains("config was deleted"));
+    tokio::select! {
+        named = timeout(Duration::from_secs(20), health.wait_for(is_named)) => drop(named.unwrap().unwrap()),
+        () = renew => {}
+    }
+}
+
 /// The address of a link to `server` over which about 60 kB a second come back.
 async fn narrow_link(server: SocketAddr) -> SocketAddr {
     async fn relay(client: TcpStream, server: SocketAddr) -> std::io::Result<()> {
