@@ -96,9 +96,9 @@ impl SpaceWatch for EtcdWatch {
 
 impl EtcdWatch {
     async fn snapshot(&mut self) -> Result<(BTreeMap<Key, Entry>, Revision)> {
-        let snapshot = self.core.snapshot(&self.space).await?;
+        let (snapshot, junk) = self.core.snapshot(&self.space).await?;
         let entries = snapshot.entries.into_iter().map(|e| (e.key.clone(), e)).collect();
-        self.junk.clear();
+        self.junk = junk;
         Ok((entries, snapshot.revision))
     }
 

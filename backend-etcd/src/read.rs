@@ -11,6 +11,7 @@ use coord_api::{
     SNAPSHOT_TIMEOUT, Snapshot, Space,
 };
 use etcd_client::{GetOptions, TxnOp};
+use std::collections::HashSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -33,6 +34,14 @@ struct Listing<'a> {
     end: Vec<u8>,
     revision: Revision,
     limit: PageLimit,
+    /// The keys so far that somebody else has put into the space, and that are none of ours.
+    junk: HashSet<Vec<u8>>,
+}
+
+impl Listing<'_> {
+    fn new(space: &Space, end: Vec<u8>, revision: Revision, limit: PageLimit) -> Listing<'_> {
+        Listing { space, end, revision, limit, junk: HashSet::new() }
+    }
 }
 
 /// How long the pages of a listing may take.
@@ -172,14 +181,14 @@ impl EtcdCore {
         let (mut listing, first) = if opts.timeout > Some(self.opts.request_timeout) {
             let (_, revision) = self.consistent(Vec::new(), consistency, deadline).await?;
             let limit = PageLimit::Growing { each: self.pool.detect(), end: Some(deadline) };
-            let mut listing = Listing { space, end, revision, limit };
+            let mut listing = Listing::new(space, end, revision, limit);
             let first = self.page_at(&mut listing, start, page).await?;
             (listing, first)
         } else {
             let first = GetOptions::new().with_range(end.clone()).with_limit(page as i64);
             let (ranges, revision) =
                 self.consistent(vec![(start, first)], consistency, deadline).await?;
-            let listing = Listing { space, end, revision, limit: PageLimit::Until(deadline) };
+            let listing = Listing::new(space, end, revision, PageLimit::Until(deadline));
             (listing, ranges.into_iter().next().unwrap_or_default())
         };
         let mut entries = self.with_later_pages(&mut listing, first, room).await?;
@@ -188,18 +197,18 @@ impl EtcdCore {
         Ok((Snapshot { entries, revision: listing.revision }, more))
     }
 
-    /// A whole space as of now, for a watch. It may take minutes on a narrow link.
-    pub async fn snapshot(&self, space: &Space) -> Result<Snapshot> {
+    /// A whole space as of now, for a watch, and the keys in its range that are none of ours. It may take minutes on a narrow link.
+    pub async fn snapshot(&self, space: &Space) -> Result<(Snapshot, HashSet<Vec<u8>>)> {
         let deadline = self.deadline(None);
         self.kind_of(space, deadline).await?;
         let (_, revision) =
             self.consistent(Vec::new(), Consistency::Linearizable, deadline).await?;
         let (start, end) = self.layout.range(&Prefix::all(space));
         let limit = PageLimit::Growing { each: self.pool.detect(), end: None };
-        let mut listing = Listing { space, end, revision, limit };
+        let mut listing = Listing::new(space, end, revision, limit);
         let first = self.page_at(&mut listing, start, FIRST_PAGE).await?;
         let entries = self.with_later_pages(&mut listing, first, usize::MAX).await?;
-        Ok(Snapshot { entries, revision })
+        Ok((Snapshot { entries, revision }, listing.junk))
     }
 
     /// The entries of the first page and of those that follow it, `room` at most.
@@ -216,7 +225,12 @@ impl EtcdCore {
             let last = range.last().map(|kv| beyond(&kv.key));
             room = room.saturating_sub(range.len());
             let count = range.len();
-            entries.extend(range.into_iter().filter_map(|kv| self.entry(listing.space, kv)));
+            for kv in range {
+                match self.layout.parse(listing.space, &kv.key) {
+                    Some(key) => entries.push(entry_of(key, kv)),
+                    None => drop(listing.junk.insert(kv.key)),
+                }
+            }
             let (Some(next), true) = (last, full && room > 0) else { return Ok(entries) };
             page = (PAGE_BYTES / (weight / count).max(1)).clamp(PAGE.0, PAGE.1).min(room);
             range = self.page_at(listing, next, page).await?;

@@ -183,6 +183,28 @@ async fn an_idle_watch_lives_on() {
     assert!(matches!(next(&mut watch).await, WatchEvent::Changes { .. }));
 }
 
+/// A proof compares the number of keys in the space's range with the watch's.
+#[tokio::test]
+async fn a_watch_lives_on_beside_a_key_of_somebody_else() {
+    let cluster = Cluster::etcd(1, &EtcdOpts::default()).unwrap();
+    let c = open(&format!("etcd://{}", cluster.hosts())).await;
+    c.ensure_space(&space(), SpaceKind::Persistent).await.unwrap();
+    let mut by_hand = etcd_client::Client::connect([cluster.hosts()], None).await.unwrap();
+    by_hand.put(&b"/-/config/no key\xff"[..], "", None).await.unwrap();
+    let opts = WatchOpts { progress_every: Some(Duration::from_millis(200)), ..Default::default() };
+    let mut watch = c.watch(Prefix::all(&space()), opts);
+    while !matches!(next(&mut watch).await, WatchEvent::Synced { .. }) {}
+    let elsewhere = by_hand.put("/elsewhere", "", None).await.unwrap();
+    let after = Revision(elsewhere.header().unwrap().revision().cast_unsigned());
+    loop {
+        match next(&mut watch).await {
+            WatchEvent::Progress { revision } if revision >= after => break,
+            WatchEvent::Progress { .. } => {}
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
 /// The server has all keys, the identity among them, and would confirm changes that the others never see.
 #[tokio::test]
 async fn a_server_that_has_become_a_cluster_of_its_own_is_named_and_not_used() {
