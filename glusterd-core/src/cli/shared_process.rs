@@ -33,7 +33,8 @@ pub async fn check_shared_processes(
         for other in answers.into_iter().filter_map(names_of).flatten() {
             let Some(neighbour) = cx.view.any_volume(&other) else {
                 return Err(Refusal::staged(format!(
-                    "Bricks of {name} share a process with those of {other}, which was just made or deleted. Try again"
+                    "Bricks of {name} share a process with those of {other}, which this node does not know yet, or not any more. Try again, \
+                     or stop {name}, change the option and start it"
                 )));
             };
             let other =

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
+use uuid::Uuid;
 
 /// The process loads a graph before it answers.
 const ATTACH_BOUND: Duration = Duration::from_secs(30);
@@ -149,9 +150,10 @@ impl Supervisor {
         answer: JoinHandle<Result<(), String>>,
     ) -> String {
         let (key, pid) = (BrickKey::new(&volume.name, &brick.path), running.pid);
-        self.unanswered_attaches
-            .lock()
-            .insert(key.path.clone(), UnansweredAttach { pid, is_unwanted: false });
+        self.unanswered_attaches.lock().insert(
+            key.path.clone(),
+            UnansweredAttach { volume: volume.name.clone(), pid, is_unwanted: false },
+        );
         tokio::spawn(self.clone().take_late_answer(key, running, pid_file.to_owned(), answer));
         unanswered(pid)
     }
@@ -199,6 +201,29 @@ impl Supervisor {
             }
             unfit.insert(running.pid);
         }
+    }
+
+    /// The other volumes that have, or may get, a brick in a process with one of this volume. `planned`: its id and version. No further
+    /// volume joins it, and it joins none, until it has a later version.
+    pub fn neighbours(&self, volume: &str, planned: Option<(Uuid, u32)>) -> BTreeSet<String> {
+        let mut sharing = self.sharing.lock();
+        if let Some((id, version)) = planned {
+            sharing.note_plan(id, version);
+        }
+        let mut placed =
+            Vec::from_iter(sharing.attaching.iter().map(|(key, pid)| (key.volume.clone(), *pid)));
+        placed
+            .extend(self.unanswered_attaches.lock().values().map(|it| (it.volume.clone(), it.pid)));
+        placed.extend(
+            self.bricks.lock().iter().filter_map(|(key, record)| {
+                Some((key.volume.clone(), record.state.running()?.pid))
+            }),
+        );
+        let (own, others): (Vec<_>, Vec<_>) =
+            placed.into_iter().partition(|(name, _)| name.as_str() == volume);
+        let pids = BTreeSet::from_iter(own.into_iter().map(|(_, pid)| pid));
+        let shared = others.into_iter().filter(|(_, pid)| pids.contains(pid));
+        shared.map(|(name, _)| name.to_string()).collect()
     }
 
     /// Chooses and notes the choice in one step, so that [`Supervisor::neighbours`] either prevents it or sees it.

@@ -123,6 +123,7 @@ pub type WatchedVolumes = BTreeMap<VolumeName, Watched>;
 /// A request to serve a brick, which a shared process has yet to answer.
 #[derive(Debug)]
 pub struct UnansweredAttach {
+    pub volume: VolumeName,
     pub pid: i32,
     /// The brick was to be stopped meanwhile.
     pub is_unwanted: bool,

@@ -1,13 +1,12 @@
-//! Tells a command which volumes share a process, and keeps the answer true until the command's change is made.
+//! What keeps the answer to a command, which volumes share a process, true until its change is made.
 //!
 //! The command changes an option that a process has once for all its volumes (decision 0144). Bricks are attached meanwhile, also without
 //! any change of the pool, so no guard of its transaction would do.
 
 use super::record::BrickKey;
-use super::supervisor::Supervisor;
 use crate::model::Volume;
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use uuid::Uuid;
 
 #[derive(Debug, Default)]
@@ -19,6 +18,12 @@ pub(super) struct Sharing {
 }
 
 impl Sharing {
+    /// Notes that a change is planned from this version of the volume with that id.
+    pub fn note_plan(&mut self, id: Uuid, version: u32) {
+        let noted = self.planned.entry(id).or_default();
+        *noted = version.max(*noted);
+    }
+
     /// A later version has the change, or has kept it from being made.
     pub fn may_change(&self, volume: &Volume) -> bool {
         self.planned.get(&volume.id.0).is_some_and(|version| volume.version <= *version)
@@ -34,25 +39,5 @@ pub(super) struct StartingBrick<'a> {
 impl Drop for StartingBrick<'_> {
     fn drop(&mut self) {
         self.sharing.lock().attaching.remove(self.key);
-    }
-}
-
-impl Supervisor {
-    /// The other volumes that have a brick in a process with one of this volume. `planned`: its id and version. No further volume joins
-    /// it, and it joins none, until it has a later version.
-    pub fn neighbours(&self, volume: &str, planned: Option<(Uuid, u32)>) -> BTreeSet<String> {
-        let mut sharing = self.sharing.lock();
-        if let Some((id, version)) = planned {
-            let noted = sharing.planned.entry(id).or_default();
-            *noted = version.max(*noted);
-        }
-        let records = self.bricks.lock();
-        let running = records.iter().filter_map(|(key, it)| Some((key, it.state.running()?.pid)));
-        let attaching = sharing.attaching.iter().map(|(key, pid)| (key, *pid));
-        let (own, others): (Vec<_>, Vec<_>) =
-            running.chain(attaching).partition(|(key, _)| key.volume.as_str() == volume);
-        let pids = BTreeSet::from_iter(own.into_iter().map(|(_, pid)| pid));
-        let shared = others.into_iter().filter(|(_, pid)| pids.contains(pid));
-        shared.map(|(key, _)| key.volume.to_string()).collect()
     }
 }

@@ -122,7 +122,7 @@ pub struct Supervisor {
     pub(super) launching_ports: Mutex<BTreeSet<u16>>,
     /// Held while a brick looks for a process to share.
     pub(super) multiplexing: tokio::sync::Mutex<()>,
-    /// Locked before `bricks`.
+    /// Locked before `bricks` and `unanswered_attaches`.
     pub(super) sharing: Mutex<Sharing>,
     /// A process, known by its pid, is made to load a volfile for one leaving brick at a time; and when that began last.
     pub(super) reloading: Turns<i32>,
