@@ -51,22 +51,40 @@ async fn warning(cx: &PlanContext<'_>, volume: &Volume, at: usize) -> Option<Str
     }
     let status = within_bound(status_of_sets(cx, volume, &[at])).await;
     let status = status.as_ref();
+    let (only_copy, in_set) = tokio::join!(
+        find_only_copy(cx, volume, status, at),
+        find_harm_to_set(cx, volume, status, at)
+    );
+    let harm = Vec::from_iter(only_copy.into_iter().chain(in_set)).join(". ");
+    (!harm.is_empty()).then(|| format!("{harm}. To stop it all the same, give this command again"))
+}
+
+/// Sentences on what the set would lack. `status`: `None` if the bricks were slow to answer. They are asked again then, since a node that
+/// has just failed is silent until its session ends.
+async fn find_harm_to_set(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    status: Option<&PoolStatus>,
+    at: usize,
+) -> Vec<String> {
+    let late = match status {
+        Some(_) => None,
+        None => within(QUORUM_BOUND, status_of_sets(cx, volume, &[at])).await,
+    };
+    let Some(status) = status.or(late.as_ref()) else { return Vec::new() };
     let corrupted = async {
-        let (_, harm) = within_bound(find_last_intact(cx, volume, status?, &[at])).await??;
+        let (_, harm) = within_bound(find_last_intact(cx, volume, status, &[at])).await??;
         Some(harm)
     };
     let quorum = async {
-        let look = find_lost_quorum(cx, volume, status?, at);
+        let look = find_lost_quorum(cx, volume, status, at);
         within(QUORUM_BOUND, async { Ok::<_, Refusal>(look.await) }).await?
     };
     let thin_arbiter = async {
-        let look = find_silent_thin_arbiter(cx, volume, status?, &volume.bricks[at]);
+        let look = find_silent_thin_arbiter(cx, volume, status, &volume.bricks[at]);
         within(QUORUM_BOUND, async { Ok::<_, Refusal>(look.await) }).await?
     };
-    let only_copy = find_only_copy(cx, volume, status, at);
-    let found = tokio::join!(only_copy, corrupted, thin_arbiter, quorum);
-    let harm = Vec::from_iter(<[_; 4]>::from(found).into_iter().flatten()).join(". ");
-    (!harm.is_empty()).then(|| format!("{harm}. To stop it all the same, give this command again"))
+    <[_; 3]>::from(tokio::join!(corrupted, thin_arbiter, quorum)).into_iter().flatten().collect()
 }
 
 /// Sentences that name a file which waits to be healed from this brick alone, or say that there may be one. `status`: `None` if the bricks have not answered.
