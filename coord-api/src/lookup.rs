@@ -10,7 +10,7 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::net::lookup_host;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 
 /// A name that was resolved before waits this long for the name service.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(200);
@@ -19,6 +19,8 @@ const NAMES_MAX: usize = 4096;
 
 static KNOWN: Mutex<BTreeMap<String, KnownName>> = Mutex::new(BTreeMap::new());
 static CHANGED: Notify = Notify::const_new();
+/// A lookup keeps its thread when its caller gives up. Half of tokio's 512 blocking threads stay for files while the name service hangs.
+static LOOKUPS: Semaphore = Semaphore::const_new(256);
 
 /// Host names, each with the addresses that it has led to last.
 pub type LastAddresses = BTreeMap<String, Vec<IpAddr>>;
@@ -47,7 +49,9 @@ pub async fn resolve(host: &str) -> io::Result<Vec<IpAddr>> {
         return Ok(vec![address]);
     }
     let host = host.to_owned();
+    let permit = LOOKUPS.acquire().await.map_err(io::Error::other)?;
     let lookup = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
         let addresses = Vec::from_iter((&*host, 0).to_socket_addrs()?.map(|found| found.ip()));
         remember(&host, &addresses);
         Ok(addresses)

@@ -159,6 +159,7 @@ impl DaemonParts {
         let converger = Converger::new(store.clone(), mirror, supervisor.clone(), announce);
         converger.remember(files);
         let local = Arc::new(LocalNode {
+            disk_reads: Default::default(),
             store: store.clone(),
             host: host.clone(),
             supervisor: supervisor.clone(),
@@ -296,6 +297,7 @@ fn specs(local: Arc<LocalNode>, members: Arc<Members>, reports: mpsc::Sender<Dic
     let (store, converger) = (local.store.clone(), local.converger.clone());
     let (supervisor, node, holder) = (local.supervisor.clone(), local.clone(), converger.clone());
     MirrorSpecs {
+        reads: Default::default(),
         other_addresses: Arc::new({
             let members = members.clone();
             move |ip| members.other_addresses(ip)

@@ -17,7 +17,7 @@ use crate::model::{Brick, BrickRef, NodeId, Refusal, Volume, VolumeName, errno};
 use crate::rpc::Dict;
 use crate::rpc::brick::{BrickAnswer, BrickProc};
 use crate::store::{Store, View};
-use crate::supervise::{CallFailed, Running, Supervisor, Turns};
+use crate::supervise::{CallFailed, DiskReads, Running, Supervisor, Turns};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,6 +39,8 @@ pub struct LocalNode {
     pub quota_turns: Arc<Turns<String>>,
     /// The requests for a volume's volfile that come at the same time share one look.
     pub mount_looks: Arc<Turns<VolumeName, Option<MountLook>>>,
+    /// For requests that are polled, and look at a disk which may hang.
+    pub disk_reads: DiskReads,
     pub roots: RootSettings,
     pub trends: Arc<Trends>,
     /// With a bind address only that one is this node, as for several daemons on one machine.

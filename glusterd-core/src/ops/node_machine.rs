@@ -7,7 +7,7 @@ use crate::host::Contact;
 use crate::model::{NodeId, daemon_port};
 use crate::store::Readiness;
 use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 /// Longest wait for the disk under the working directory.
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -31,13 +31,13 @@ impl LocalNode {
     }
 
     pub(super) async fn machine_facts(&self) -> MachineFacts {
-        let usage = timeout(DISK_TIMEOUT, self.host.brick_usage(&self.host.dirs().work, 0));
+        let usage = self.disk_reads.usage(&self.host, &self.host.dirs().work, DISK_TIMEOUT);
         let (usage, pool_with_session) = tokio::join!(usage, self.pool_with_session());
         let is_comparing = *self.store.readiness().borrow() == Readiness::Comparing
             || self.converger.mirror().write_clock.is_late();
         MachineFacts {
             is_comparing,
-            free_bytes: usage.ok().and_then(Result::ok).map(|usage| usage.free_bytes),
+            free_bytes: usage.and_then(Result::ok).map(|usage| usage.free_bytes),
             time_s: self.host.unix_time_s(),
             revision: self.store.view().revision,
             store: self.working_store(),

@@ -12,14 +12,14 @@ use super::node::{LocalNode, no_such_volume};
 use super::node_locks::{GLUSTERFS, MOUNT_BOUND, make_mount_folder, remove_mount_folder};
 use super::quota::{QuotaStep, QuotaUsage, limit_attribute};
 use super::quota_usage::read_all;
-use crate::host::{Command, Host, Process, ProcessRef, in_own_task, reason};
+use crate::host::{Command, Host, Process, ProcessRef, Signal, in_own_task, reason};
 use crate::model::{Refusal, Volume, VolumeName, server_port};
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Past this the mount is torn away under the call.
+/// Past this the mount's client is killed, which ends the call.
 const CALL_BOUND: Duration = Duration::from_secs(60);
 /// The CLI reads thousands of limits in less.
 const LIST_BOUND: Duration = Duration::from_secs(600);
@@ -138,6 +138,9 @@ impl LocalNode {
             let read =
                 tokio::time::timeout(CALL_BOUND, read_all(&*host, &dir, &volume.quota.limits))
                     .await;
+            if read.is_err() {
+                kill_client(&host, &dir).await;
+            }
             end_mount(&host, &dir).await;
             drop(turn);
             read.unwrap_or_else(|_| Err("The volume did not answer in time".into()))
@@ -158,6 +161,9 @@ impl LocalNode {
                 true => None,
                 false => tokio::time::timeout(CALL_BOUND, change(&host, &dir, &step)).await.ok(),
             };
+            if changed.is_none() {
+                kill_client(&host, &dir).await;
+            }
             end_mount(&host, &dir).await;
             changed
                 .unwrap_or_else(|| Err("The volume did not answer in time".into()))
@@ -213,6 +219,7 @@ async fn quota_mount(
     match host.run(&command, MOUNT_BOUND).await {
         Ok(exit) if exit.is_success() => {}
         outcome => {
+            kill_client(host, &dir).await;
             end_mount(host, &dir).await;
             return Err(failed(&outcome));
         }
@@ -221,6 +228,7 @@ async fn quota_mount(
     match tokio::time::timeout(MOUNT_BOUND, host.lstat_dir(&hidden)).await {
         Ok(Ok(())) => Ok(dir),
         outcome => {
+            kill_client(host, &dir).await;
             end_mount(host, &dir).await;
             Err(failed(&outcome))
         }
@@ -263,6 +271,16 @@ async fn change(host: &Arc<dyn Host>, mount: &str, ask: &QuotaStep) -> Result<()
 fn canonical(path: &str) -> String {
     let names: Vec<&str> = path.split('/').filter(|name| !name.is_empty()).collect();
     format!("/{}", names.join("/"))
+}
+
+/// For a mount that does not answer. Unmounting ends no call that waits in it, so its client and the caller's thread would stay.
+async fn kill_client(host: &Arc<dyn Host>, dir: &str) {
+    let Some(client) = host.process_of(&mount_pid_file(host, dir)).await else { return };
+    // Its number may have gone to another program of GlusterFS.
+    let Some(marker) = client.args.last().filter(|it| it.contains(HIDDEN)).cloned() else { return };
+    if let Err(error) = host.signal(&ProcessRef { pid: client.pid, marker }, Signal::Kill).await {
+        tracing::warn!(%error, dir, "the client of quota's mount is not ended");
+    }
 }
 
 /// Removes a mount with its hidden folder and the link at `dir` that leads there. Former builds have mounted at `dir`.

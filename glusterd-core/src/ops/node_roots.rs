@@ -4,7 +4,6 @@ use super::node::LocalNode;
 use super::roots::{NodeRoots, RootSpace};
 use crate::host::reason;
 use std::time::Duration;
-use tokio::time::timeout;
 
 /// A disk that takes longer does not answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -19,14 +18,14 @@ impl LocalNode {
             ..NodeRoots::default()
         };
         for path in &self.roots.folders {
-            match timeout(ANSWER_TIMEOUT, self.host.brick_usage(path, 0)).await {
-                Ok(Ok(usage)) => found.roots.push(RootSpace {
+            match self.disk_reads.usage(&self.host, path, ANSWER_TIMEOUT).await {
+                Some(Ok(usage)) => found.roots.push(RootSpace {
                     path: path.clone(),
                     total: usage.total_bytes,
                     free: usage.free_bytes,
                 }),
-                Ok(Err(error)) => found.unusable.push(format!("{path}: {}", reason(&error))),
-                Err(_) => found.unusable.push(format!("{path}: its disk does not answer")),
+                Some(Err(error)) => found.unusable.push(format!("{path}: {}", reason(&error))),
+                None => found.unusable.push(format!("{path}: its disk does not answer")),
             }
         }
         found

@@ -12,6 +12,7 @@ use crate::host::{
 use crate::membership;
 use crate::model::{Brick, NodeId, Refusal, SHARED_STORAGE, Volume};
 use crate::options::{NodeFacts, OldClient};
+use crate::supervise::DISK_TIMEOUT;
 use std::net::IpAddr;
 use std::time::Duration;
 use uuid::Uuid;
@@ -100,7 +101,10 @@ impl LocalNode {
     pub(super) async fn write_state(&self, asked: &WriteState) -> Result<String, Refusal> {
         use std::io::ErrorKind;
         let (dir, file, text) = (&*asked.dir, asked.file.as_deref(), &*asked.text);
-        self.host.check_dir(dir).await.map_err(|error| {
+        let (host, folder) = (self.host.clone(), dir.to_owned());
+        let check = async move { host.check_dir(&folder).await };
+        let checked = self.disk_reads.within(format!("folder {dir}"), DISK_TIMEOUT, check).await;
+        checked.unwrap_or_else(|| Err(ErrorKind::TimedOut.into())).map_err(|error| {
             Refusal::staged(match error.kind() {
                 ErrorKind::NotFound => format!("Output directory {dir} does not exist."),
                 ErrorKind::NotADirectory => {
@@ -192,7 +196,8 @@ impl LocalNode {
             "{}/hooks/1/set/post/S32gluster_enable_shared_storage.sh",
             self.host.dirs().work
         );
-        if self.host.read(&hook, 1 << 20).await.is_err() {
+        let script = self.disk_reads.own_file(&self.host, &hook, 1 << 20, DISK_TIMEOUT).await;
+        if script.is_err_and(|error| error.kind() != std::io::ErrorKind::TimedOut) {
             facts.shared_storage_hook_missing = Some(hook);
         }
         let may_have_bricks = volume.is_none_or(|v| v.local_bricks(self.me()).next().is_some());

@@ -19,7 +19,7 @@ use crate::mirror::Mirror;
 use crate::model::{NodeId, OP_VERSION_10, Release, Volume, VolumeSnapshot, daemon_port};
 use crate::rpc::Dict;
 use crate::store::View;
-use crate::supervise::{former_processes, volfile_ending};
+use crate::supervise::{DiskReads, former_processes, volfile_ending};
 use crate::volgen::{self, VolfileTarget};
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
@@ -29,7 +29,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, mpsc};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tracing::{debug, info, warn};
 use uuid::Uuid;
 
@@ -80,6 +80,7 @@ pub struct MirrorSpecs {
     pub caught_up: Mutex<Option<Instant>>,
     pub host: Arc<dyn Host>,
     pub mirror: Mirror,
+    pub reads: DiskReads,
     pub why_outdated: WhyOutdated,
     pub is_growing: IsGrowing,
     pub address_owner: FindAddressOwner,
@@ -188,7 +189,10 @@ impl MirrorSpecs {
         let VolfileTarget::Volume { volume, spec, .. } = &target else { return Some(target) };
         let is_of_proxy = matches!(spec, volgen::Spec::GfproxyClient);
         if reader == VolfileReader::User && is_of_proxy && self.is_rejected(volume).await {
-            info!(id, "auth.reject has this machine: its users get no volfile of the proxy");
+            info!(
+                id,
+                "auth.reject has this machine, or a host name that may be its own: its users get no volfile of the proxy"
+            );
             return None;
         }
         let needs_login = match reader {
@@ -267,7 +271,7 @@ impl MirrorSpecs {
     }
 
     async fn read_in_time(&self, path: &str) -> io::Result<Vec<u8>> {
-        timeout(READ_TIMEOUT, self.host.read(path, VOLFILE_BYTES_MAX)).await?
+        self.reads.own_file(&self.host, path, VOLFILE_BYTES_MAX, READ_TIMEOUT).await
     }
 
     fn locate(&self, target: &VolfileTarget) -> (String, Option<String>) {
@@ -489,6 +493,7 @@ mod tests {
         let (host, mirror, caught_up) = (Arc::new(host), Mirror::new("/w", None), Mutex::default());
         (
             MirrorSpecs {
+                reads: DiskReads::default(),
                 view,
                 catch_up,
                 caught_up,

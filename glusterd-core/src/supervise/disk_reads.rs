@@ -1,10 +1,13 @@
-//! Reads of bricks' disks that may never end, as when a storage network is lost. Whoever serves several volumes must not wait for one.
+//! Reads of disks that may never end, as when a storage network is lost. Whoever serves several volumes must not wait for one.
 //!
-//! Such a read keeps its thread, so no further one is begun for the same brick until it has ended.
+//! Such a read keeps its thread, so no further one is begun for the same disk until it has ended.
 
+use crate::host::{BrickUsage, Host};
 use crate::model::{Brick, Volume};
 use parking_lot::Mutex;
 use std::collections::HashMap;
+use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
@@ -44,6 +47,33 @@ impl DiskReads {
             return None;
         };
         ended.ok()
+    }
+
+    /// The space of the file system that has `path`. `None` as of [`DiskReads::within`].
+    pub async fn usage(
+        &self,
+        host: &Arc<dyn Host>,
+        path: &str,
+        bound: Duration,
+    ) -> Option<io::Result<BrickUsage>> {
+        let (disk, host, path) = (format!("usage {path}"), host.clone(), path.to_owned());
+        self.within(disk, bound, async move { host.brick_usage(&path, 0).await }).await
+    }
+
+    /// A file in the working directory, of `bytes_max` at most.
+    ///
+    /// # Errors
+    /// Those of the read; `TimedOut` where [`DiskReads::within`] has no answer.
+    pub async fn own_file(
+        &self,
+        host: &Arc<dyn Host>,
+        path: &str,
+        bytes_max: u64,
+        bound: Duration,
+    ) -> io::Result<Vec<u8>> {
+        let (disk, host, path) = (host.dirs().work.clone(), host.clone(), path.to_owned());
+        let read = async move { host.read(&path, bytes_max).await };
+        self.within(disk, bound, read).await.ok_or(io::ErrorKind::TimedOut)?
     }
 }
 

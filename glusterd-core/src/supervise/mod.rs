@@ -71,7 +71,7 @@ mod volume_notes;
 
 pub use barrier::BarrierError;
 pub use connectors::Connectors;
-pub use disk_reads::{DiskReads, disk_of};
+pub use disk_reads::{DISK_TIMEOUT, DiskReads, disk_of};
 pub use folder_history::forget_folders;
 pub use launch::{LaunchSettings, ValgrindTool};
 pub use lost_disk::{LOST_DISK, lost_disk};

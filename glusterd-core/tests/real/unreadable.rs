@@ -2,6 +2,8 @@
 
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::{must, with_mounted};
+use super::forming::bricks;
+use super::one_way::leader;
 use super::operators::finds;
 use super::sandbox::{Kind, Sandbox};
 use super::writer::Writer;
@@ -303,6 +305,39 @@ fn a_brick_is_not_replaced_whose_daemon_freezes_as_the_command_begins() {
     field.until("it is back", SETTLE, |field| field.connected(1) == 2);
     field.until(replace, SETTLE, |field| field.gluster(1, replace).exit == 0);
     writer.end(&field.client);
+}
+
+/// The brick answers pings, so the client would wait for it as long as the lookup takes.
+#[test]
+fn a_list_of_limits_of_a_volume_that_hangs_leaves_no_client_behind() {
+    let field = Field::pool(Plan::of(Backend::Local, 1), 1);
+    field.must(1, "volume create v node1:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.must(1, "volume quota v enable");
+    field.must(1, "volume quota v limit-usage / 1GB");
+    let delay = "delay-gen.delay-percentage 100 delay-gen.delay-duration 900000000";
+    field.must(1, "volume stop v");
+    field.must(1, &format!("volume set v debug.delay-gen posix delay-gen.enable lookup {delay}"));
+    field.must(1, "volume start v");
+    let said = field.gluster(1, "volume quota v list");
+    assert!(said.err.contains("Failed to start aux mount"), "{said:?}");
+    field
+        .node(1)
+        .until("its client has ended", SETTLE, |it| it.sh("pgrep -f 'quota-moun[t]'").exit == 1);
+}
+
+/// The other node counts as connected until its session ends.
+#[test]
+fn a_brick_is_not_stopped_unwarned_right_after_another_copys_node_has_failed() {
+    let field = with_mounted_copies();
+    field.await_masters();
+    let (ran, failed) = (bricks(&field), if leader(&field) == 3 { 2 } else { 3 });
+    assert_eq!(field.node(failed).sh("pkill -STOP -x glusterd").exit, 0);
+    let said = field.gluster(1, "volume reset-brick v node1:/srv/b/v start");
+    assert_eq!(field.node(failed).sh("pkill -CONT -x glusterd").exit, 0);
+    assert!(said.err.contains("its set has no quorum"), "{said:?}");
+    field.until("it is back", SETTLE, |field| field.connected(1) == 2);
+    assert_eq!(bricks(&field), ran);
 }
 
 /// Healing finds the old brick whole, and forgets what was noted for the new one. That takes a run of it in the moment of the commit, so
