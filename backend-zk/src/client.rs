@@ -6,6 +6,7 @@ use crate::fault;
 use crate::folders::SpaceFolders;
 use crate::layout::ZkLayout;
 use coord_api::{Error, ErrorKind, Health, Result, Revision};
+use futures_util::future::try_join;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -312,12 +313,10 @@ async fn watch_health(client: &SharedClient) {
             }
             Some(conn) => {
                 let root = client.layout.root();
-                let asking = async {
-                    conn.client.sync(root).await?;
-                    folders.look(&conn, root).await
-                };
+                // The server keeps their order, so they share a round trip.
+                let asking = try_join(conn.client.sync(root), folders.look(&conn, root));
                 match timeout(client.access.detect * 3 / 5, asking).await {
-                    Ok(Ok(())) => match folders.lost() {
+                    Ok(Ok(_)) => match folders.lost() {
                         Some(name) => Health::Degraded {
                             since,
                             why: format!(

@@ -60,7 +60,7 @@ async fn warning(cx: &PlanContext<'_>, volume: &Volume, at: usize) -> Option<Str
 }
 
 /// Sentences on what the set would lack. `status`: `None` if the bricks were slow to answer. They are asked again then, since a node that
-/// has just failed is silent until its session ends.
+/// is slow may have a brick that is down.
 async fn find_harm_to_set(
     cx: &PlanContext<'_>,
     volume: &Volume,

@@ -275,11 +275,16 @@ fn canonical(path: &str) -> String {
 
 /// For a mount that does not answer. Unmounting ends no call that waits in it, so its client and the caller's thread would stay.
 async fn kill_client(host: &Arc<dyn Host>, dir: &str) {
-    let Some(client) = host.process_of(&mount_pid_file(host, dir)).await else { return };
-    // Its number may have gone to another program of GlusterFS.
+    if let Some(client) = host.process_of(&mount_pid_file(host, dir)).await {
+        kill(&**host, &client).await;
+    }
+}
+
+async fn kill(host: &dyn Host, client: &Process) {
+    // The number in its pid file may have gone to another program of GlusterFS.
     let Some(marker) = client.args.last().filter(|it| it.contains(HIDDEN)).cloned() else { return };
     if let Err(error) = host.signal(&ProcessRef { pid: client.pid, marker }, Signal::Kill).await {
-        tracing::warn!(%error, dir, "the client of quota's mount is not ended");
+        tracing::warn!(%error, pid = client.pid, "the client of quota's mount is not ended");
     }
 }
 
@@ -296,11 +301,13 @@ async fn end_mount(host: &Arc<dyn Host>, dir: &str) {
     let _not_there_is_fine = host.unlink(&mount_pid_file(host, dir)).await;
 }
 
-/// Until the process of a list's mount has ended, or the CLI has had its time.
+/// Until the process of a list's mount has ended. It is killed when the CLI has had its time.
 async fn await_client(host: &dyn Host, client: Option<Process>) {
     let Some(client) = client else { return tokio::time::sleep(LIST_BOUND).await };
     let marker = client.args.last().cloned().unwrap_or_default();
-    host.exited(&ProcessRef { pid: client.pid, marker }, Some(LIST_BOUND)).await;
+    if !host.exited(&ProcessRef { pid: client.pid, marker }, Some(LIST_BOUND)).await {
+        kill(host, &client).await;
+    }
 }
 
 #[cfg(test)]

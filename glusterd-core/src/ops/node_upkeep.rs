@@ -103,7 +103,7 @@ impl LocalNode {
         let (dir, file, text) = (&*asked.dir, asked.file.as_deref(), &*asked.text);
         let (host, folder) = (self.host.clone(), dir.to_owned());
         let check = async move { host.check_dir(&folder).await };
-        let checked = self.disk_reads.within(format!("folder {dir}"), DISK_TIMEOUT, check).await;
+        let checked = self.disk_reads.at_place(format!("folder {dir}"), DISK_TIMEOUT, check).await;
         checked.unwrap_or_else(|| Err(ErrorKind::TimedOut.into())).map_err(|error| {
             Refusal::staged(match error.kind() {
                 ErrorKind::NotFound => format!("Output directory {dir} does not exist."),

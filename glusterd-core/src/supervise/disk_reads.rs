@@ -9,15 +9,31 @@ use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Semaphore;
 use tokio::task::AbortHandle;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// Long enough, by a guess, for a disk that has spun down.
 pub const DISK_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The reads that are overdue, by a name for the disk.
-#[derive(Debug, Default)]
-pub struct DiskReads(Mutex<HashMap<String, AbortHandle>>);
+/// Reads of [`DiskReads::own_file`] at a time. Each has a thread, and none is overdue in the first seconds after a disk has failed.
+const FILE_READS_MAX: usize = 32;
+
+#[derive(Debug)]
+pub struct DiskReads {
+    /// The reads that are overdue, and since when, by a name for the disk.
+    overdue: Mutex<HashMap<String, (AbortHandle, Instant)>>,
+    file_reads: Arc<Semaphore>,
+}
+
+impl Default for DiskReads {
+    fn default() -> DiskReads {
+        DiskReads {
+            overdue: Mutex::default(),
+            file_reads: Arc::new(Semaphore::new(FILE_READS_MAX)),
+        }
+    }
+}
 
 /// Another one after a forced start or `reset-brick`: a disk may have been mounted in the place of one that never answers.
 pub fn disk_of(volume: &Volume, brick: &Brick) -> String {
@@ -37,19 +53,40 @@ impl DiskReads {
         bound: Duration,
         read: impl Future<Output = T> + Send + 'static,
     ) -> Option<T> {
-        self.0.lock().retain(|_, overdue| !overdue.is_finished());
-        if self.0.lock().contains_key(&disk) {
+        if self.overdue_since(&disk).is_some() {
             return None;
         }
         let mut task = tokio::spawn(read);
         let Ok(ended) = timeout(bound, &mut task).await else {
-            self.0.lock().insert(disk, task.abort_handle());
+            self.overdue.lock().insert(disk, (task.abort_handle(), Instant::now()));
             return None;
         };
         ended.ok()
     }
 
-    /// The space of the file system that has `path`. `None` as of [`DiskReads::within`].
+    fn overdue_since(&self, disk: &str) -> Option<Instant> {
+        let mut overdue = self.overdue.lock();
+        overdue.retain(|_, (task, _)| !task.is_finished());
+        Some(overdue.get(disk)?.1)
+    }
+
+    /// As [`DiskReads::within`], where nothing tells that another disk was mounted in the place of one that never answers. So it is tried
+    /// again after one minute, after two, after four, and so on.
+    pub async fn at_place<T: Send + 'static>(
+        &self,
+        place: String,
+        bound: Duration,
+        read: impl Future<Output = T> + Send + 'static,
+    ) -> Option<T> {
+        let minutes = self.overdue_since(&place).map_or(0, |since| since.elapsed().as_secs() / 60);
+        let disk = match minutes.checked_ilog2() {
+            Some(attempt) => format!("{attempt} {place}"),
+            None => place,
+        };
+        self.within(disk, bound, read).await
+    }
+
+    /// The space of the file system that has `path`. `None` as of [`DiskReads::at_place`].
     pub async fn usage(
         &self,
         host: &Arc<dyn Host>,
@@ -57,13 +94,13 @@ impl DiskReads {
         bound: Duration,
     ) -> Option<io::Result<BrickUsage>> {
         let (disk, host, path) = (format!("usage {path}"), host.clone(), path.to_owned());
-        self.within(disk, bound, async move { host.brick_usage(&path, 0).await }).await
+        self.at_place(disk, bound, async move { host.brick_usage(&path, 0).await }).await
     }
 
     /// A file in the working directory, of `bytes_max` at most.
     ///
     /// # Errors
-    /// Those of the read; `TimedOut` where [`DiskReads::within`] has no answer.
+    /// Those of the read; `TimedOut` where [`DiskReads::at_place`] has no answer.
     pub async fn own_file(
         &self,
         host: &Arc<dyn Host>,
@@ -72,8 +109,12 @@ impl DiskReads {
         bound: Duration,
     ) -> io::Result<Vec<u8>> {
         let (disk, host, path) = (host.dirs().work.clone(), host.clone(), path.to_owned());
-        let read = async move { host.read(&path, bytes_max).await };
-        self.within(disk, bound, read).await.ok_or(io::ErrorKind::TimedOut)?
+        let file_reads = self.file_reads.clone();
+        let read = async move {
+            let _permit = file_reads.acquire().await.map_err(io::Error::other)?;
+            host.read(&path, bytes_max).await
+        };
+        self.at_place(disk, bound, read).await.ok_or(io::ErrorKind::TimedOut)?
     }
 }
 
@@ -92,5 +133,18 @@ mod tests {
         drop(answer);
         tokio::time::sleep(DISK_TIMEOUT).await;
         assert_eq!(quick("/a").await, Some(1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_place_whose_read_never_ends_is_tried_again_ever_more_seldom() {
+        let reads = DiskReads::default();
+        let hang =
+            async || reads.at_place("/a".into(), DISK_TIMEOUT, std::future::pending::<()>()).await;
+        let quick = async || reads.at_place("/a".into(), DISK_TIMEOUT, async { 1 }).await;
+        for minutes in [1, 1, 2] {
+            assert_eq!((hang().await, quick().await), (None, None));
+            tokio::time::sleep(Duration::from_mins(minutes)).await;
+            assert_eq!(quick().await, Some(1));
+        }
     }
 }

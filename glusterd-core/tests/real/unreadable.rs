@@ -2,8 +2,6 @@
 
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::{must, with_mounted};
-use super::forming::bricks;
-use super::one_way::leader;
 use super::operators::finds;
 use super::sandbox::{Kind, Sandbox};
 use super::writer::Writer;
@@ -307,37 +305,39 @@ fn a_brick_is_not_replaced_whose_daemon_freezes_as_the_command_begins() {
     writer.end(&field.client);
 }
 
-/// The brick answers pings, so the client would wait for it as long as the lookup takes.
+/// The brick answers pings, so the client would wait for it as long as the call takes.
 #[test]
-fn a_list_of_limits_of_a_volume_that_hangs_leaves_no_client_behind() {
+fn a_limit_on_a_volume_that_hangs_leaves_no_client_behind() {
     let field = Field::pool(Plan::of(Backend::Local, 1), 1);
     field.must(1, "volume create v node1:/srv/b/v force");
     field.must(1, "volume start v");
     field.must(1, "volume quota v enable");
-    field.must(1, "volume quota v limit-usage / 1GB");
     let delay = "delay-gen.delay-percentage 100 delay-gen.delay-duration 900000000";
     field.must(1, "volume stop v");
-    field.must(1, &format!("volume set v debug.delay-gen posix delay-gen.enable lookup {delay}"));
+    field.must(1, &format!("volume set v debug.delay-gen posix delay-gen.enable setxattr {delay}"));
     field.must(1, "volume start v");
-    let said = field.gluster(1, "volume quota v list");
-    assert!(said.err.contains("Failed to start aux mount"), "{said:?}");
+    let said = field.gluster(1, "volume quota v limit-usage / 1GB");
+    assert!(said.err.contains("The volume did not answer in time"), "{said:?}");
     field
         .node(1)
         .until("its client has ended", SETTLE, |it| it.sh("pgrep -f 'quota-moun[t]'").exit == 1);
 }
 
-/// The other node counts as connected until its session ends.
+/// The daemon is frozen for longer than the first looks at the mounts and at the bricks wait together, and keeps its session.
 #[test]
-fn a_brick_is_not_stopped_unwarned_right_after_another_copys_node_has_failed() {
-    let field = with_mounted_copies();
-    field.await_masters();
-    let (ran, failed) = (bricks(&field), if leader(&field) == 3 { 2 } else { 3 });
-    assert_eq!(field.node(failed).sh("pkill -STOP -x glusterd").exit, 0);
-    let said = field.gluster(1, "volume reset-brick v node1:/srv/b/v start");
-    assert_eq!(field.node(failed).sh("pkill -CONT -x glusterd").exit, 0);
+fn a_brick_is_not_stopped_unwarned_beside_a_node_that_is_slow_to_answer() {
+    let field = Field::pool(Plan { session_ttl_s: 60, ..Plan::of(Backend::Etcd, 3) }, 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let (slow, ran) = (field.node(3), brick_processes(field.node(1)));
+    must(slow, "pkill -KILL -x glusterfsd; pkill -STOP -x glusterd");
+    let said = std::thread::scope(|scope| {
+        scope.spawn(|| must(slow, "sleep 21; pkill -CONT -x glusterd"));
+        field.gluster(1, "volume reset-brick v node1:/srv/b/v start")
+    });
     assert!(said.err.contains("its set has no quorum"), "{said:?}");
-    field.until("it is back", SETTLE, |field| field.connected(1) == 2);
-    assert_eq!(bricks(&field), ran);
+    assert_eq!(brick_processes(field.node(1)), ran);
 }
 
 /// Healing finds the old brick whole, and forgets what was noted for the new one. That takes a run of it in the moment of the commit, so
