@@ -12,7 +12,7 @@ use super::node::{LocalNode, no_such_volume};
 use super::node_locks::{GLUSTERFS, MOUNT_BOUND, make_mount_folder, remove_mount_folder};
 use super::quota::{QuotaStep, QuotaUsage, limit_attribute};
 use super::quota_usage::read_all;
-use crate::host::{Command, Host, Process, ProcessRef, Signal, in_own_task, reason};
+use crate::host::{Command, Host, ProcessRef, Signal, in_own_task, reason};
 use crate::model::{Refusal, Volume, VolumeName, server_port};
 use std::io;
 use std::pin::pin;
@@ -107,7 +107,7 @@ impl LocalNode {
         in_own_task(async move {
             let dir = quota_mount(&host, &server, &volume, "list").await?;
             let hidden = host.link_of_root(&dir).await.unwrap_or_default();
-            let client = host.process_of(&mount_pid_file(&host, &dir)).await;
+            let client = client_of(&host, &dir).await;
             tokio::spawn(async move {
                 let mut ended = pin!(await_client(&*host, client));
                 let _turn = match tokio::time::timeout(LIST_TURN, &mut ended).await {
@@ -275,15 +275,20 @@ fn canonical(path: &str) -> String {
 
 /// For a mount that does not answer. Unmounting ends no call that waits in it, so its client and the caller's thread would stay.
 async fn kill_client(host: &Arc<dyn Host>, dir: &str) {
-    if let Some(client) = host.process_of(&mount_pid_file(host, dir)).await {
+    if let Some(client) = client_of(host, dir).await {
         kill(&**host, &client).await;
     }
 }
 
-async fn kill(host: &dyn Host, client: &Process) {
-    // The number in its pid file may have gone to another program of GlusterFS.
-    let Some(marker) = client.args.last().filter(|it| it.contains(HIDDEN)).cloned() else { return };
-    if let Err(error) = host.signal(&ProcessRef { pid: client.pid, marker }, Signal::Kill).await {
+/// It is known by its hidden folder, since the number in its pid file may have gone to another program of GlusterFS.
+async fn client_of(host: &Arc<dyn Host>, dir: &str) -> Option<ProcessRef> {
+    let process = host.process_of(&mount_pid_file(host, dir)).await?;
+    let marker = process.args.into_iter().find(|it| it.contains(&format!("/{HIDDEN}")))?;
+    Some(ProcessRef { pid: process.pid, marker })
+}
+
+async fn kill(host: &dyn Host, client: &ProcessRef) {
+    if let Err(error) = host.signal(client, Signal::Kill).await {
         tracing::warn!(%error, pid = client.pid, "the client of quota's mount is not ended");
     }
 }
@@ -302,10 +307,9 @@ async fn end_mount(host: &Arc<dyn Host>, dir: &str) {
 }
 
 /// Until the process of a list's mount has ended. It is killed when the CLI has had its time.
-async fn await_client(host: &dyn Host, client: Option<Process>) {
+async fn await_client(host: &dyn Host, client: Option<ProcessRef>) {
     let Some(client) = client else { return tokio::time::sleep(LIST_BOUND).await };
-    let marker = client.args.last().cloned().unwrap_or_default();
-    if !host.exited(&ProcessRef { pid: client.pid, marker }, Some(LIST_BOUND)).await {
+    if !host.exited(&client, Some(LIST_BOUND)).await {
         kill(host, &client).await;
     }
 }

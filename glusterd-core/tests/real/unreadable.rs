@@ -312,6 +312,8 @@ fn a_limit_on_a_volume_that_hangs_leaves_no_client_behind() {
     field.must(1, "volume create v node1:/srv/b/v force");
     field.must(1, "volume start v");
     field.must(1, "volume quota v enable");
+    // The first mount writes the root's layout, which would be delayed too.
+    field.must(1, "volume quota v limit-usage / 2GB");
     let delay = "delay-gen.delay-percentage 100 delay-gen.delay-duration 900000000";
     field.must(1, "volume stop v");
     field.must(1, &format!("volume set v debug.delay-gen posix delay-gen.enable setxattr {delay}"));
