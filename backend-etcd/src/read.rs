@@ -34,7 +34,7 @@ struct Listing<'a> {
     end: Vec<u8>,
     revision: Revision,
     limit: PageLimit,
-    /// The keys so far that somebody else has put into the space, and that are none of ours.
+    /// The keys in the pages so far that this backend has not written.
     junk: HashSet<Vec<u8>>,
 }
 

@@ -313,7 +313,7 @@ async fn watch_health(client: &SharedClient) {
             }
             Some(conn) => {
                 let root = client.layout.root();
-                // The server keeps their order, so they share a round trip.
+                // The server answers a session's requests in order, so the listing is sent without waiting for the sync.
                 let asking = try_join(conn.client.sync(root), folders.look(&conn, root));
                 match timeout(client.access.detect * 3 / 5, asking).await {
                     Ok(Ok(_)) => match folders.lost() {

@@ -116,7 +116,7 @@ impl MirrorSpecs {
     pub(super) async fn is_rejected(&self, volume: &Volume) -> bool {
         let Some(reject) = volume.options.client_list("auth.reject") else { return false };
         let (sources, _) = self.sources(volume).await;
-        // Any host name may: other nodes can resolve it otherwise than this one, where a user can make the lookup fail.
+        // Every host name counts as this machine's, since other nodes may resolve it otherwise and a user can make a lookup here fail.
         let is_left = |own: &IpAddr| admits(None, Some(reject), own.to_canonical(), &[].into());
         sources.is_empty() || !sources.iter().all(is_left)
     }

@@ -68,7 +68,7 @@ const ADDRESSES_KEPT: Duration = Duration::from_secs(1);
 struct OwnAddresses(Option<(Instant, Vec<IpAddr>)>);
 
 impl OwnAddresses {
-    /// `None`: a shortage has kept them from being listed so far. Where they never can be, the machine has none.
+    /// `None`: a shortage has kept them from being listed so far. After any other failure of the first listing the list is empty.
     fn current(&mut self, list: impl FnOnce() -> io::Result<Vec<IpAddr>>) -> Option<&[IpAddr]> {
         if self.0.as_ref().is_none_or(|(at, _)| at.elapsed() >= ADDRESSES_KEPT) {
             let former = self.0.take().map(|(_, addresses)| addresses);

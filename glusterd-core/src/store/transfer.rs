@@ -106,7 +106,7 @@ impl Records {
     /// As [`Records::read_whole`], for a daemon that follows the pool: etcd and ZooKeeper do not send it the records again.
     ///
     /// # Errors
-    /// As there.
+    /// The records cannot be watched; `Corrupt` while the generation is unfinished.
     pub async fn read_followed(store: &dyn Coordinator, pool: Pool) -> coord_api::Result<Records> {
         refuse_unfinished(store, pool).await?;
         let mut found = followed::snapshot(store, pool.prefix(), WatchOpts::default()).await?;
@@ -320,7 +320,7 @@ async fn records_of(store: &dyn Coordinator, pool: Pool) -> coord_api::Result<Sn
     Ok(found)
 }
 
-/// The generation and the nodes' last changes are not: each service has them for itself.
+/// Whether a backup or a copy has the key. They leave out the generation and the nodes' last changes, which each service has for itself.
 fn is_moved(pool: Pool, key: &Key) -> bool {
     *key != pool.generation() && pool.writer_of(key).is_none()
 }

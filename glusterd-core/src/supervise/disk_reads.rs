@@ -1,6 +1,6 @@
 //! Reads of disks that may never end, as when a storage network is lost. Whoever serves several volumes must not wait for one.
 //!
-//! Such a read keeps its thread, so no further one is begun for the same disk until it has ended.
+//! Such a read keeps its thread, so no further one is begun for the same disk until it has ended; [`DiskReads::at_place`] makes rare exceptions.
 
 use crate::host::{BrickUsage, Host};
 use crate::model::{Brick, Volume};

@@ -1,7 +1,7 @@
-//! What keeps the answer to a command, which volumes share a process, true until its change is made.
+//! Keeps a volume from sharing a process with further ones while a command changes an option that a process has once for all its volumes.
 //!
-//! The command changes an option that a process has once for all its volumes (decision 0144). Bricks are attached meanwhile, also without
-//! any change of the pool, so no guard of its transaction would do.
+//! The command first asks which volumes share a process (decision 0144). A guard in its transaction cannot keep that answer true, since
+//! bricks are also attached without any change of the pool.
 
 use super::record::BrickKey;
 use crate::model::Volume;
@@ -24,7 +24,7 @@ impl Sharing {
         *noted = version.max(*noted);
     }
 
-    /// A later version has the change, or has kept it from being made.
+    /// Whether a planned change may still be made to this version. A later version has the change already, or makes its commit fail.
     pub fn may_change(&self, volume: &Volume) -> bool {
         self.planned.get(&volume.id.0).is_some_and(|version| volume.version <= *version)
     }

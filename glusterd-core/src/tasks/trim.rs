@@ -15,7 +15,7 @@ const INTERVAL: Duration = Duration::from_secs(60);
 /// In one change.
 const DELETES_MAX: usize = 50;
 
-/// What a read of the history has left. The entries are read with their values, so that is done no more often than needed.
+/// How many entries the history had after the last trimming. Counting them fetches their values, so it is repeated only when needed.
 #[derive(Clone, Copy)]
 struct Count {
     entries: usize,
