@@ -6,7 +6,7 @@
 
 use super::super::mount_table::{MountLine, PlaceOnDevice};
 use super::mounts::{
-    find_mount, mount, mount_hidden, mount_of_path, must, must_within, said, unmount,
+    TAKE_BOUND, find_mount, mount, mount_hidden, mount_of_path, must, must_within, said, unmount,
 };
 use super::{PlannedSnapshot, SnapshotDriver, SnapshotSpace};
 use crate::host::Host;
@@ -16,15 +16,12 @@ use crate::model::{BTRFS_MOUNTS, BrickMount};
 use async_trait::async_trait;
 use std::io::ErrorKind;
 use std::path::Path;
-use std::time::Duration;
 
 const BTRFS: &str = "btrfs";
 /// Users can reach the top where it is mounted, and snapshots show what lay in closed folders.
 const SNAPSHOTS: &str = "gluster-snapshots";
 /// For a brick that has none.
 const NEW_SUBVOLUME: &str = "gluster-brick";
-/// The kernel finishes a snapshot though its program is killed, and one that appears after the clean-up would stay for good.
-const TAKE_BOUND: Duration = Duration::from_secs(3600);
 
 #[derive(Debug)]
 pub(super) struct Btrfs;

@@ -14,6 +14,8 @@ const UNMOUNT_TRIES: usize = 20;
 const UNMOUNT_PAUSE: Duration = Duration::from_millis(100);
 /// Volume managers wait for other programs of their kind.
 const PROGRAM_BOUND: Duration = Duration::from_secs(60);
+/// The kernel finishes a snapshot though its program is killed, and one that appears after the clean-up would stay for good.
+pub(super) const TAKE_BOUND: Duration = Duration::from_secs(3600);
 const OUTPUT_BYTES_MAX: u64 = 4 << 20;
 
 /// A table that cannot be read is no proof that nothing is mounted.

@@ -3,7 +3,7 @@
 //!
 //! Facts: glusterd-zfs-snapshot.c (v11.1), and what that daemon does on OpenZFS 2.1.
 
-use super::mounts::{mount_of_path, must, said};
+use super::mounts::{TAKE_BOUND, mount_of_path, must, must_within, said};
 use super::{PlannedSnapshot, SnapshotDriver, SnapshotSpace};
 use crate::host::brick_dir::mount_dir;
 use crate::host::{Dirs, Host};
@@ -125,14 +125,21 @@ impl SnapshotDriver for Zfs {
         self.remove(host, to).await?;
         if let Some((_, name)) = to.device.split_once(ZFS_SNAPSHOTS) {
             let dataset = dataset_at(host, from).await?;
-            return must(host, PROGRAM, &["snapshot", &format!("{dataset}@{name}")]).await;
+            return must_within(
+                host,
+                PROGRAM,
+                &["snapshot", &format!("{dataset}@{name}")],
+                TAKE_BOUND,
+            )
+            .await;
         }
         let found = snapshot_at(host, from).await?.zip(clone_name(&to.device));
         let ((dataset, snapshot), name) = found.ok_or_else(|| format!("{from} is no snapshot"))?;
         let (unused, at) = (format!("canmount={UNUSED}"), format!("mountpoint={}", to.device));
         let (source, new) =
             (format!("{dataset}@{snapshot}"), format!("{}/{name}", parent_of_clones(&dataset)));
-        must(host, PROGRAM, &["clone", "-o", &unused, "-o", &at, &source, &new]).await
+        must_within(host, PROGRAM, &["clone", "-o", &unused, "-o", &at, &source, &new], TAKE_BOUND)
+            .await
     }
 
     async fn finish(&self, _: &dyn Host, _: &BrickMount) {}
