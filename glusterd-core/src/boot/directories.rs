@@ -7,13 +7,16 @@ use std::fs::{self, DirBuilder, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
-use uuid::Uuid;
 
 use super::settings::Settings;
-use crate::host::{HOOK_EVENTS, limit_new_entries, make_folder_of_root};
+use crate::host::{
+    HOOK_EVENTS, limit_new_entries, make_folder_of_root, past_mounts_of_users, rename_aside,
+};
 
 /// Of a folder with many users: each removes and renames what is his own.
 const STICKY: u32 = 0o1000;
+/// Tries at making a folder whose name a user takes each time.
+const CLAIMS_MAX: usize = 1000;
 
 /// Below the log directory.
 const LOGS: &[&str] = &["", "bricks", "geo-replication", "geo-replication-secondaries/mbr"];
@@ -88,16 +91,29 @@ fn guard(path: &Path) -> io::Result<()> {
     if found.mode() & 0o022 != 0 && found.mode() & STICKY == 0 {
         fs::set_permissions(path, Permissions::from_mode(found.mode() & 0o777 | STICKY))?;
     }
-    for name in RUN.iter().chain(&["snaps", "btrfs"]).filter(|name| !name.is_empty()) {
-        let entry = path.join(name);
-        let is_foreign = |entry: fs::Metadata| entry.uid() != 0 || entry.file_type().is_symlink();
-        if fs::symlink_metadata(&entry).is_ok_and(is_foreign) {
-            let aside = path.join(format!("{name}.{}", Uuid::new_v4()));
-            tracing::warn!(entry = %entry.display(), aside = %aside.display(), "not made by root, and renamed");
-            fs::rename(entry, aside)?;
+    let names = RUN.iter().chain(&["snaps", "btrfs"]).filter(|name| !name.is_empty());
+    // What a user has done to one name must not leave the others to him.
+    let claims =
+        names.map(|name| path.join(name)).map(|it| past_mounts_of_users(&it, || claim(&it)));
+    Vec::from_iter(claims).into_iter().collect()
+}
+
+/// Makes a folder of root's in a sticky one. A name that is only looked at, and found missing, can be taken before root makes it.
+fn claim(folder: &Path) -> io::Result<()> {
+    for _ in 0..CLAIMS_MAX {
+        let step = match fs::symlink_metadata(folder) {
+            Ok(found) if found.uid() == 0 && !found.is_symlink() => return Ok(()),
+            Ok(_) => rename_aside(folder),
+            Err(_) => DirBuilder::new().mode(0o755).create(folder),
+        };
+        // Somebody has made or removed his entry since the look.
+        if let Err(error) = step
+            && !matches!(error.kind(), io::ErrorKind::AlreadyExists | io::ErrorKind::NotFound)
+        {
+            return Err(error);
         }
     }
-    Ok(())
+    Err(io::Error::other(format!("somebody makes {} again and again", folder.display())))
 }
 
 /// A brick that runs has the umask 0 when it makes the socket of its changelog, and whoever calls there can keep it from telling
@@ -123,7 +139,10 @@ fn close_sockets(folder: &Path) -> io::Result<()> {
 /// For root alone: a snapshot shows what lay below folders that others could not enter. Stock's daemon has left it open.
 fn make_private(path: &Path) -> Result<(), String> {
     make(path)?;
-    let closed = fs::set_permissions(path, Permissions::from_mode(0o700));
+    let closed = fs::symlink_metadata(path).and_then(|found| match found.uid() {
+        0 => fs::set_permissions(path, Permissions::from_mode(0o700)),
+        _ => Err(io::Error::other("it is not root's")),
+    });
     closed.map_err(|error| {
         format!("directory {} cannot be closed to others: {error}", path.display())
     })
@@ -192,10 +211,25 @@ mod tests {
         planted.iter().for_each(|link| std::os::unix::fs::symlink(&victim, link).unwrap());
         guard(&run).unwrap();
         assert_eq!(fs::metadata(&run).unwrap().mode() & 0o7777, 0o1775);
-        assert!(planted.iter().all(|link| fs::symlink_metadata(link).is_err()), "set aside");
-        assert!(run.join("quotad").is_dir());
+        assert!(
+            planted.iter().all(|link| fs::symlink_metadata(link).unwrap().is_dir()),
+            "set aside"
+        );
+        // One that was missing is not left for others to make.
+        assert!(run.join("snaps").is_dir());
+        let entries = fs::read_dir(&run).unwrap().count();
         guard(&run).unwrap();
-        assert_eq!(fs::read_dir(&run).unwrap().count(), 4);
+        assert_eq!(fs::read_dir(&run).unwrap().count(), entries);
+    }
+
+    #[test]
+    fn a_users_mount_keeps_no_name_for_him() {
+        let dir = tempfile::tempdir().unwrap();
+        let planted = dir.path().join("vols");
+        make(&planted).unwrap();
+        chown(&planted, Some(12345), None).unwrap();
+        crate::host::with_mounts_of_a_user(&[&planted], || guard(dir.path()).unwrap());
+        assert_eq!(planted.metadata().unwrap().uid(), 0);
     }
 
     #[test]

@@ -45,25 +45,6 @@ pub struct FakeHost {
     held: watch::Sender<bool>,
 }
 
-impl FakeHost {
-    /// A machine with `/`, `/tmp` and a mount on `/bricks`. `seed` decides everything random.
-    pub fn new(seed: u64) -> FakeHost {
-        let fs = MemFs::default();
-        fs.put("/bricks", MemNode { dev: 2, ..MemNode::default() });
-        fs.put("/tmp", MemNode::default());
-        let files = [("/proc/self/mountinfo".to_owned(), Vec::new())].into();
-        let state = FakeState { last_pid: 1000, chance: seed, files, ..FakeState::default() };
-        FakeHost {
-            dirs: Dirs::default(),
-            snapshots: MemSnapshots::of(fs.clone()),
-            fs,
-            state: Mutex::new(state),
-            changed: watch::Sender::new(0),
-            held: watch::Sender::new(false),
-        }
-    }
-}
-
 #[async_trait]
 impl Host for FakeHost {
     fn dirs(&self) -> &Dirs {
@@ -143,6 +124,7 @@ impl Host for FakeHost {
     }
 
     async fn read(&self, path: &str, bytes_max: u64) -> io::Result<Vec<u8>> {
+        self.await_disk(path).await;
         let state = self.state.lock();
         let bytes = state.files.get(path).ok_or_else(absent)?;
         match bytes.len() as u64 > bytes_max {
@@ -174,6 +156,10 @@ impl Host for FakeHost {
     }
 
     async fn make_folder_of_root(&self, _path: &str) -> io::Result<()> {
+        Ok(())
+    }
+
+    async fn renew_folder_of_root(&self, _path: &str) -> io::Result<()> {
         Ok(())
     }
 
@@ -339,6 +325,7 @@ impl Host for FakeHost {
     }
 
     async fn overwrite(&self, path: &str, bytes: &[u8], _mode: u32) -> io::Result<()> {
+        self.await_disk(path).await;
         self.write(path, bytes).await
     }
 
@@ -378,6 +365,7 @@ impl Host for FakeHost {
     }
 
     async fn xattr(&self, path: &str, name: &str) -> io::Result<Vec<u8>> {
+        self.await_disk(path).await;
         let none = || io::Error::from_raw_os_error(nix::libc::ENODATA);
         self.fs.xattr(path, name)?.ok_or_else(none)
     }

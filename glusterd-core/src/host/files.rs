@@ -1,21 +1,14 @@
 //! Whole files, read and written by blocking calls.
 
-use std::ffi::OsStr;
-use std::fs::{DirBuilder, File, Metadata, OpenOptions, Permissions};
+use std::fs::{File, Metadata, OpenOptions, Permissions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::time::UNIX_EPOCH;
-use uuid::Uuid;
-use uuid::fmt::Hyphenated;
 
 /// The kernel's own bound (XATTR_SIZE_MAX).
 const XATTR_BYTES_MAX: usize = 64 << 10;
 /// Entries of one folder that are listed; ours hold one per volume or brick.
 const ENTRIES_MAX: usize = 100_000;
-/// How the name of an entry begins that others could write to. A uuid follows, and the beginning of its former name.
-const RENAMED: &str = "not-roots.";
-const KEPT_NAME_BYTES_MAX: usize = 200;
 
 /// The names in a folder, in byte order.
 pub(super) fn list(path: &str) -> io::Result<Vec<String>> {
@@ -61,74 +54,11 @@ pub fn is_roots_alone(about: &Metadata) -> bool {
     is_owner && about.mode() & 0o077 == 0
 }
 
-/// Where others can write, they may have been there first, with a link.
-pub(super) fn is_folder_of_root(path: &Path) -> io::Result<bool> {
-    let about = std::fs::symlink_metadata(path)?;
-    Ok(about.is_dir() && about.uid() == 0)
-}
-
 pub(super) async fn link_of_root(path: &str) -> io::Result<String> {
     if tokio::fs::symlink_metadata(path).await?.uid() != 0 {
         return Err(io::ErrorKind::PermissionDenied.into());
     }
     Ok(tokio::fs::read_link(path).await?.display().to_string())
-}
-
-/// A folder in which root alone writes. If others could, they cannot any more, and what they have put there is renamed.
-///
-/// # Errors
-/// `PermissionDenied` if there is a link, or something of another user, in its place.
-pub fn make_folder_of_root(path: &Path) -> io::Result<()> {
-    // On a frozen file system `mkdir` waits also for a folder that is there.
-    if std::fs::symlink_metadata(path).is_err() {
-        match DirBuilder::new().mode(0o755).create(path) {
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-            _ => {}
-        }
-    }
-    if !is_folder_of_root(path)? {
-        return Err(io::Error::new(io::ErrorKind::PermissionDenied, "it is no folder of root's"));
-    }
-    let mode = std::fs::metadata(path)?.mode() & 0o7777;
-    if mode & 0o022 == 0 {
-        return Ok(());
-    }
-    std::fs::set_permissions(path, Permissions::from_mode(mode & !0o022))?;
-    let mut entries = std::fs::read_dir(path)?.collect::<io::Result<Vec<_>>>()?;
-    // A user can mount something on an entry, which then gives errors or hangs. Links cannot be mounted on, and go first.
-    entries.sort_by_key(|entry| !entry.file_type().is_ok_and(|it| it.is_symlink()));
-    // The next call finds the folder closed, so an error must not leave other entries as they are.
-    let outcomes = Vec::from_iter(entries.iter().map(rename_if_of_others));
-    outcomes.into_iter().collect()
-}
-
-fn rename_if_of_others(entry: &std::fs::DirEntry) -> io::Result<()> {
-    // Others can also move something of root's here that they may write to.
-    let about = entry.metadata()?;
-    if about.uid() == 0 && (about.is_symlink() || about.mode() & 0o022 == 0) {
-        return Ok(());
-    }
-    let aside = format!("{RENAMED}{}{}", Uuid::new_v4(), ending(&entry.file_name()));
-    let (entry, aside) = (entry.path(), entry.path().with_file_name(aside));
-    tracing::warn!(entry = %entry.display(), aside = %aside.display(), "others have made it or can write to it, so it is renamed");
-    std::fs::rename(entry, aside)
-}
-
-/// Where [`make_folder_of_root`] has put an entry that was at `path`, if it has.
-pub fn renamed_entry(path: &Path) -> Option<PathBuf> {
-    let (folder, ending) = (path.parent()?, ending(path.file_name()?));
-    let is_it = |name: &String| {
-        let rest = name.strip_prefix(RENAMED);
-        rest.and_then(|rest| rest.get(Hyphenated::LENGTH..)) == Some(&ending)
-    };
-    Some(folder.join(list(folder.to_str()?).ok()?.into_iter().find(is_it)?))
-}
-
-/// What a renamed entry keeps of its name. Nobody may prevent the renaming by a name that is too long.
-fn ending(name: &OsStr) -> String {
-    let name = name.to_string_lossy();
-    let fits = |(at, it): &(usize, char)| at + it.len_utf8() <= KEPT_NAME_BYTES_MAX;
-    format!(".{}", String::from_iter(name.char_indices().take_while(fits).map(|(_, it)| it)))
 }
 
 /// Removes a folder with all that is in it, on its own file system; one that is not there is fine. Users of a volume can nest
@@ -258,22 +188,7 @@ pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// As `gluster-mountbroker setup` leaves the folder of replication, and a member of its group has been there.
-    #[test]
-    fn a_folder_of_root_holds_nothing_of_others() {
-        let dir = tempfile::tempdir().unwrap();
-        let [own, planted, moved] = ["own", "session", "logs"].map(|name| dir.path().join(name));
-        for (folder, mode) in [(&own, 0o755), (&planted, 0o755), (&moved, 0o770)] {
-            std::fs::create_dir(folder).unwrap();
-            std::fs::set_permissions(folder, Permissions::from_mode(mode)).unwrap();
-        }
-        std::os::unix::fs::chown(&planted, Some(12345), None).unwrap();
-        std::fs::set_permissions(&dir, Permissions::from_mode(0o770)).unwrap();
-        make_folder_of_root(dir.path()).unwrap();
-        assert_eq!(std::fs::metadata(&dir).unwrap().mode() & 0o7777, 0o750);
-        assert_eq!((own.exists(), planted.exists(), moved.exists()), (true, false, false));
-    }
+    use std::path::Path;
 
     #[test]
     fn a_tree_of_any_depth_is_removed() {

@@ -17,6 +17,7 @@ mod event;
 pub mod fake;
 mod files;
 mod filters;
+mod folders_of_root;
 mod former_files;
 mod fs;
 mod fs_detail;
@@ -59,8 +60,11 @@ pub use client_mounts::ClientMount;
 pub use dirs::{Dirs, LOG_DEFAULT, RUN_DEFAULT, SHARED_STORAGE_BRICK, STORE_FOLDER, WORK_DEFAULT};
 pub use error_text::reason;
 pub use event::{OperatorEvent, ServiceName};
-pub use files::{is_roots_alone, make_folder_of_root, renamed_entry};
+pub use files::is_roots_alone;
 pub use filters::VolfileFilters;
+#[cfg(test)]
+pub use folders_of_root::tests::with_mounts_of_a_user;
+pub use folders_of_root::{make_folder_of_root, past_mounts_of_users, rename_aside, renamed_entry};
 pub use former_files::{
     BRICK_ID_BYTES_MAX, BRICK_ID_FILE, FILES_ARE_CURRENT, FormerContents, NotedBrick,
 };
@@ -197,6 +201,9 @@ pub trait Host: BrickFiles + fmt::Debug + Send + Sync + 'static {
     /// A folder of root's, in one that others may write to: `PermissionDenied` if they have put something there.
     /// If others could write in it they cannot any more, and what they have put into it is renamed.
     async fn make_folder_of_root(&self, path: &str) -> io::Result<()>;
+
+    /// The same for a folder of which no entry is needed: if others could write in it, an empty one takes its place.
+    async fn renew_folder_of_root(&self, path: &str) -> io::Result<()>;
 
     async fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 

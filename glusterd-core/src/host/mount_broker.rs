@@ -5,7 +5,8 @@
 //! only the user is told. Facts: glusterd-mountbroker.c (v10.3), and what stock's daemon was seen to make.
 
 use super::access_list::open_to_user;
-use super::files::{blocking, is_folder_of_root};
+use super::files::blocking;
+use super::folders_of_root::{is_folder_of_root, past_mounts_of_users, rename_aside};
 use super::mount_rules::{MountRule, rules};
 use super::{Command, Exit, Host};
 use crate::model::server_port;
@@ -322,22 +323,36 @@ fn prepare(root: &Path) -> Result<(), String> {
 fn share_logs(logs: &Path, group: &str) -> Result<(), String> {
     let found = Group::from_name(group).map_err(|error| error.to_string())?;
     let found = found.ok_or("there is no such group")?;
-    for folder in LOGS.map(|name| logs.join(name)) {
-        // The last one lies in one that the group can write to already.
-        let owner = fs::symlink_metadata(&folder).map(|about| about.uid());
-        if owner.is_ok_and(|owner| owner != 0) {
-            return Err(format!("{} is not root's", folder.display()));
-        }
-        let shared =
-            chown(&folder, None, Some(found.gid)).map_err(io::Error::from).and_then(|()| {
-                let mode = fs::metadata(&folder)?.mode() | SHARED_MODE;
-                fs::set_permissions(&folder, fs::Permissions::from_mode(mode & 0o7777))
-            });
-        shared.map_err(|error| format!("{}: {error}", folder.display()))?;
+    let at = |name: &str, work: &dyn Fn(&Path) -> io::Result<()>| {
+        let path = logs.join(name);
+        past_mounts_of_users(&path, || work(&path))
+            .map_err(|error| format!("{}: {error}", path.display()))
+    };
+    let share = |name: &str| {
+        at(name, &|folder| change_folder(folder, found.gid, |mode| mode | SHARED_MODE))
+    };
+    // The group can add nothing to the first folder until root's logs are there.
+    let closed = at(LOGS[0], &|folder| change_folder(folder, found.gid, |mode| mode & !0o022));
+    // What a user has done to one entry must not keep the others as they are.
+    let first = closed.and_then(|()| {
+        let kept = ROOTS_LOGS.map(|name| at(name, &|log| keep_for_root(log, found.gid)));
+        kept.into_iter().collect::<Result<(), String>>().and_then(|()| share(LOGS[0]))
+    });
+    first.and(LOGS[1..].iter().try_for_each(|name| share(name)))
+}
+
+/// Gives a folder of root's to the group, with a changed mode. If others can write around it, the sticky bit must be set there, so
+/// that they cannot exchange it after the look at its owner.
+///
+/// # Errors
+/// It is not root's. Or it is not there, in which case anybody could still put a link in its place.
+fn change_folder(folder: &Path, group: Gid, mode: fn(u32) -> u32) -> io::Result<()> {
+    if fs::symlink_metadata(folder)?.uid() != 0 {
+        return Err(io::Error::new(io::ErrorKind::PermissionDenied, "it is not root's"));
     }
-    ROOTS_LOGS.map(|name| logs.join(name)).iter().try_for_each(|log| {
-        keep_for_root(log, found.gid).map_err(|error| format!("{}: {error}", log.display()))
-    })
+    chown(folder, None, Some(group))?;
+    let changed = mode(fs::metadata(folder)?.mode());
+    fs::set_permissions(folder, fs::Permissions::from_mode(changed & 0o7777))
 }
 
 /// Puts a file of root's where root writes a log beside the group: a link of theirs would lead it to any file. What
@@ -345,7 +360,7 @@ fn share_logs(logs: &Path, group: &str) -> Result<(), String> {
 fn keep_for_root(path: &Path, group: Gid) -> io::Result<()> {
     match fs::symlink_metadata(path) {
         Ok(about) if about.is_file() && about.uid() == 0 => return Ok(()),
-        Ok(_) => fs::remove_file(path)?,
+        Ok(_) => rename_aside(path)?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => return Err(error),
     }
@@ -485,10 +500,56 @@ mod tests {
         fs::remove_file(dir.path().join(LOGS[2])).unwrap();
         fs::create_dir(dir.path().join(LOGS[2])).unwrap();
         let logs = ROOTS_LOGS.map(|name| dir.path().join(name));
+        logs.iter().for_each(|log| fs::remove_file(log).unwrap());
         logs.iter().for_each(|log| link(log));
         share_logs(dir.path(), "root").unwrap();
         for about in logs.map(|log| fs::symlink_metadata(log).unwrap()) {
             assert!(about.is_file() && about.uid() == 0, "{about:?}");
+        }
+    }
+
+    /// The folders of logs, and what lies in the place of the last one.
+    fn logs_without_last_folder() -> (tempfile::TempDir, PathBuf) {
+        let dir = tempfile::tempdir().unwrap();
+        LOGS[..2].iter().for_each(|name| fs::create_dir(dir.path().join(name)).unwrap());
+        let last = dir.path().join(LOGS[2]);
+        (dir, last)
+    }
+
+    #[test]
+    fn a_link_that_comes_and_goes_leads_root_nowhere() {
+        let (dir, last) = logs_without_last_folder();
+        let [elsewhere, aside] = ["elsewhere", "link"].map(|name| dir.path().join(name));
+        fs::DirBuilder::new().mode(0o700).create(&elsewhere).unwrap();
+        symlink(&elsewhere, &aside).unwrap();
+        std::os::unix::fs::lchown(&aside, Some(nobody().uid.as_raw()), None).unwrap();
+        std::thread::scope(|scope| {
+            let starts =
+                scope.spawn(|| (0..3000).for_each(|_| drop(share_logs(dir.path(), "root"))));
+            while !starts.is_finished() {
+                fs::rename(&aside, &last).unwrap();
+                fs::rename(&last, &aside).unwrap();
+            }
+        });
+        assert_eq!(fs::metadata(&elsewhere).unwrap().mode() & 0o7777, 0o700);
+    }
+
+    #[test]
+    fn nothing_that_users_leave_in_the_folders_keeps_a_log_from_root() {
+        let (dir, last) = logs_without_last_folder();
+        let logs = ROOTS_LOGS.map(|name| dir.path().join(name));
+        for folder in [&last, &logs[0]] {
+            fs::create_dir(folder).unwrap();
+            std::os::unix::fs::chown(folder, Some(nobody().uid.as_raw()), None).unwrap();
+        }
+        crate::host::with_mounts_of_a_user(&[&logs[0]], || {
+            drop(share_logs(dir.path(), "root").unwrap_err())
+        });
+        for log in logs {
+            assert!(
+                fs::symlink_metadata(&log).is_ok_and(|it| it.is_file() && it.uid() == 0),
+                "{log:?}"
+            );
         }
     }
 }

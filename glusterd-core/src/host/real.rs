@@ -8,6 +8,7 @@ use super::brick_place::{BrickPlace, place, refuse_snapshot_file_system};
 use super::error_text::reason;
 use super::event::{EVENTS_PORT, RejectionPace};
 use super::files::{self, blocking};
+use super::folders_of_root::{make_folder_of_root, renew_folder_of_root};
 use super::fs::RealFs;
 use super::fs_detail::FsLooks;
 use super::proc_files::open_paths;
@@ -171,7 +172,12 @@ impl Host for RealHost {
 
     async fn make_folder_of_root(&self, path: &str) -> io::Result<()> {
         let path = path.to_owned();
-        blocking(move || files::make_folder_of_root(path.as_ref())).await
+        blocking(move || make_folder_of_root(path.as_ref())).await
+    }
+
+    async fn renew_folder_of_root(&self, path: &str) -> io::Result<()> {
+        let path = path.to_owned();
+        blocking(move || renew_folder_of_root(path.as_ref())).await
     }
 
     async fn rename(&self, from: &str, to: &str) -> io::Result<()> {

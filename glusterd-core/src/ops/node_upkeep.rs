@@ -116,7 +116,10 @@ impl LocalNode {
         let file = file.map_or_else(|| state_file_name(self.host.unix_time_s()), str::to_owned);
         let slash = if dir.ends_with('/') { "" } else { "/" };
         let path = format!("{dir}{slash}{file}");
-        self.host.overwrite(&path, text.as_bytes(), 0o666).await.map_err(|error| {
+        let (host, file, text) = (self.host.clone(), path.clone(), text.to_owned());
+        let write = async move { host.overwrite(&file, text.as_bytes(), 0o666).await };
+        let written = self.disk_reads.at_place(format!("folder {dir}"), DISK_TIMEOUT, write).await;
+        written.unwrap_or_else(|| Err(ErrorKind::TimedOut.into())).map_err(|error| {
             tracing::warn!(path, %error, "the state is not written");
             Refusal::staged(format!("Failed to open file at {path}"))
         })?;

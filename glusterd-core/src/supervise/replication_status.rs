@@ -2,6 +2,7 @@
 //!
 //! Facts: `gsyncdstatus.py` (v10.3), and the files as recorded.
 
+use super::disk_reads::DISK_TIMEOUT;
 use super::replication::{LocalSession, SessionKey};
 use super::session_trouble::SessionTrouble;
 use super::supervisor::Supervisor;
@@ -114,8 +115,8 @@ impl Supervisor {
     pub(super) async fn worker_report(&self, local: LocalSession<'_>, brick: &str) -> WorkerReport {
         let folder = local.folder(self.host.dirs());
         let path = format!("{folder}/brick_{}.status", quoted_path(brick));
-        let text = self.host.read(&path, FILE_BYTES_MAX).await.unwrap_or_default();
-        serde_json::from_slice(&text).unwrap_or_default()
+        let text = self.disk_reads.own_file(&self.host, &path, FILE_BYTES_MAX, DISK_TIMEOUT).await;
+        serde_json::from_slice(&text.unwrap_or_default()).unwrap_or_default()
     }
 }
 

@@ -259,6 +259,36 @@ async fn nothing_is_logged_where_somebody_else_has_been_first() {
     let why = start().await;
     assert!(why.contains("v_node3_sv: it is no folder of root's"), "{why}");
     assert_eq!(std::fs::read_dir(&elsewhere).unwrap().count(), 0);
+
+    // The session's settings name programs that root runs.
+    std::fs::remove_file(&folder).unwrap();
+    std::os::unix::fs::chown(path("work/geo-replication/v_node3_sv"), Some(65534), None).unwrap();
+    supervisor.monitors.lock().clear();
+    let why = start().await;
+    assert!(why.contains("work/geo-replication/v_node3_sv: it is no folder of root's"), "{why}");
+
+    // As after a `chmod -R` for a user of replication. The monitor fails here, and has been given its settings.
+    std::os::unix::fs::chown(path("work/geo-replication/v_node3_sv"), Some(0), None).unwrap();
+    for name in ["", "v_node3_sv", "v_node3_sv/gsyncd.conf"] {
+        let mode = std::os::unix::fs::PermissionsExt::from_mode(0o770);
+        std::fs::set_permissions(path("work/geo-replication").join(name), mode).unwrap();
+    }
+    supervisor.monitors.lock().clear();
+    start().await;
+    let settings = path("work/geo-replication/v_node3_sv/gsyncd.conf").metadata().unwrap();
+    assert_eq!(std::os::unix::fs::MetadataExt::mode(&settings) & 0o022, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn polls_of_the_status_leave_one_read_at_a_working_directory_that_hangs() {
+    let node = ReplicatingNode::new();
+    node.host.set_faults(Faults { hung_folder: Some(FOLDER), ..Faults::default() });
+    let view = sample::view(vec![node.volume.clone()]);
+    for _ in 0..3 {
+        let poll = node.supervisor.workers(&view, &node.volume);
+        let _answered_or_not = tokio::time::timeout(std::time::Duration::from_secs(20), poll).await;
+    }
+    assert_eq!(node.host.hung_calls(), 1);
 }
 
 #[tokio::test]

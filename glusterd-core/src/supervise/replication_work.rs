@@ -240,11 +240,17 @@ impl Supervisor {
         }
         let log =
             format!("{}/geo-replication/{}", dirs.log, session.secondary.folder(&volume.name));
-        // The monitor writes there as root, and users may write beside it (`geo-replication-log-group`).
-        let made = self.host.make_folder_of_root(&log).await;
-        made.map_err(|error| {
-            format!("The monitor of {} is not started: {log}: {error}", session.secondary)
-        })?;
+        // The monitor writes its logs as root, and its settings name programs. Users may write beside both folders, or could once
+        // (`geo-replication-log-group`, `gluster-mountbroker setup`).
+        let sessions = format!("{}/geo-replication", dirs.work);
+        let sessions = self.host.real_path(&sessions).await.unwrap_or(sessions);
+        for folder in [&log, &sessions, &local.folder(dirs)] {
+            self.host.make_folder_of_root(folder).await.map_err(|error| {
+                format!("The monitor of {} is not started: {folder}: {error}", session.secondary)
+            })?;
+        }
+        // Settings that others could write to have just been renamed, and without any the monitor would go by the defaults.
+        self.write_conf(local).await?;
         let _place = self.launching.acquire().await.expect("never closed");
         let exit = self.host.run(&command, LAUNCH_BOUND).await;
         let exit = exit.map_err(|error| format!("{}: {error}", command.program))?;

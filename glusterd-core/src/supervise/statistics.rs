@@ -25,7 +25,7 @@ impl Supervisor {
             return;
         }
         for path in FOLDERS {
-            let made = timeout(DISK_TIMEOUT, self.host.make_folder_of_root(path)).await;
+            let made = timeout(DISK_TIMEOUT, self.host.renew_folder_of_root(path)).await;
             if let Err(error) = made.unwrap_or_else(|late| Err(late.into())) {
                 tracing::warn!(path, %error, "users may be able to have bricks overwrite files by links there; reset {INTERVAL}");
             }

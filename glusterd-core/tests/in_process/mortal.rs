@@ -234,6 +234,7 @@ through! {
     fs_detail(&self, path: &str) -> io::Result<FsDetail>;
     rename(&self, from: &str, to: &str) -> io::Result<()>;
     make_folder_of_root(&self, path: &str) -> io::Result<()>;
+    renew_folder_of_root(&self, path: &str) -> io::Result<()>;
     read_secret(&self, path: &str, bytes_max: u64) -> io::Result<(bool, Vec<u8>)>;
     run(&self, command: &Command, bound: Duration) -> io::Result<Exit>;
     spawn(&self, command: &Command) -> io::Result<()>;

@@ -27,6 +27,8 @@ pub struct Faults {
     pub ignores_term: bool,
     /// Lookups of names fail.
     pub lacks_names: bool,
+    /// Reads and overwrites of files and attributes below this folder never end.
+    pub hung_folder: Option<&'static str>,
     /// Of bricks that are not roomy.
     pub usage: BTreeMap<String, BrickUsage>,
 }
@@ -34,6 +36,18 @@ pub struct Faults {
 impl FakeHost {
     pub fn set_faults(&self, faults: Faults) {
         self.state.lock().faults = faults;
+    }
+
+    /// How many reads and writes have begun below [`Faults::hung_folder`]. On a real machine each would keep a thread.
+    pub fn hung_calls(&self) -> usize {
+        self.state.lock().hung_calls
+    }
+
+    pub(super) async fn await_disk(&self, path: &str) {
+        if self.state.lock().faults.hung_folder.is_some_and(|it| path.starts_with(it)) {
+            self.state.lock().hung_calls += 1;
+            std::future::pending().await
+        }
     }
 
     pub(super) fn look_up_name(&self) -> std::io::Result<()> {

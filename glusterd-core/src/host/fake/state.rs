@@ -1,8 +1,10 @@
-//! What a machine in memory has beside its folders.
+//! What a machine in memory has beside its folders, and what it has at first.
 
-use super::super::{Command, HookRun, OperatorEvent, Process, Signal};
-use super::Faults;
+use super::super::{Command, Dirs, HookRun, OperatorEvent, Process, Signal};
+use super::{FakeHost, Faults, MemFs, MemNode, MemSnapshots};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use tokio::sync::watch;
 
 #[derive(Debug, Default)]
 pub(super) struct FakeState {
@@ -19,4 +21,25 @@ pub(super) struct FakeState {
     pub events: Vec<OperatorEvent>,
     pub local: BTreeSet<String>,
     pub reachable: BTreeSet<String>,
+    /// Reads and writes that have begun below [`Faults::hung_folder`].
+    pub hung_calls: usize,
+}
+
+impl FakeHost {
+    /// A machine with `/`, `/tmp` and a mount on `/bricks`. `seed` decides everything random.
+    pub fn new(seed: u64) -> FakeHost {
+        let fs = MemFs::default();
+        fs.put("/bricks", MemNode { dev: 2, ..MemNode::default() });
+        fs.put("/tmp", MemNode::default());
+        let files = [("/proc/self/mountinfo".to_owned(), Vec::new())].into();
+        let state = FakeState { last_pid: 1000, chance: seed, files, ..FakeState::default() };
+        FakeHost {
+            dirs: Dirs::default(),
+            snapshots: MemSnapshots::of(fs.clone()),
+            fs,
+            state: Mutex::new(state),
+            changed: watch::Sender::new(0),
+            held: watch::Sender::new(false),
+        }
+    }
 }
