@@ -160,7 +160,8 @@ mod tests {
         let id = volume.id;
         let view = sample::with_other(sample::view(vec![volume]));
         let check = |id: VolumeId, version: u32, is_held: bool| {
-            let there = StockVolume { name: "told".into(), id, version, bricks: Vec::new() };
+            let there =
+                StockVolume { name: "told".into(), id, version, bricks: Vec::new(), options: None };
             let why = why_held(&view, sample::OTHER, &[there]);
             assert_eq!(why.is_some_and(|why| why.contains("(told)")), is_held, "{id:?} {version}");
         };

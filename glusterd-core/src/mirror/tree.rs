@@ -297,6 +297,9 @@ impl Mirror {
         report: &mut Report,
     ) {
         self.state_files(view.release, volume, observed, report);
+        // Before `info`: a node that starts with the former version asks for a later one (decision 0135), and one with the new version
+        // hands out whatever volfiles it has.
+        self.volfiles(view, volume, report);
         let dir = self.files_of(volume);
         let info = text::info_of(&known(view.release, volume), view.op_version(), view.release);
         let cksum = text::cksum(&info, view.op_version());
@@ -306,7 +309,6 @@ impl Mirror {
         report.note(&dir.join("bricks"), done);
         self.marker(volume, report);
         self.quota(view, volume, report);
-        self.volfiles(view, volume, report);
     }
 
     /// Bricks' files before `info`, which names them.

@@ -125,3 +125,37 @@ impl Mirror {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::Observed;
+    use super::*;
+    use crate::host::VolfileFilters;
+    use crate::supervise::sample;
+    use std::os::unix::fs::PermissionsExt;
+
+    /// The filter notes the version that a start would find if the daemon died while it runs.
+    #[test]
+    fn a_volume_has_its_new_version_only_once_it_has_the_volfiles_of_that() {
+        let dir = tempfile::tempdir().unwrap();
+        let [work, filters, seen] = ["work", "filters", "seen"].map(|name| dir.path().join(name));
+        std::fs::create_dir(&filters).unwrap();
+        let mirror = Mirror::new(&work, None).with_filters(VolfileFilters::in_folder(&filters));
+        let write = |version, bricks: &[&str]| {
+            let volume = Volume { version, ..sample::volume("v", bricks) };
+            let view = sample::view(vec![volume.clone()]);
+            mirror.volume(&view, &volume, &Observed::default(), &mut Report::default());
+        };
+        write(1, &["/a"]);
+        let script = format!(
+            "#!/bin/sh\ngrep ^version= {}/vols/v/info >> {}\n",
+            work.display(),
+            seen.display()
+        );
+        std::fs::write(filters.join("note"), script).unwrap();
+        std::fs::set_permissions(filters.join("note"), PermissionsExt::from_mode(0o755)).unwrap();
+        write(2, &["/a", "/b"]);
+        let seen = std::fs::read_to_string(seen).unwrap();
+        assert!(seen.lines().all(|line| line == "version=1"), "{seen}");
+    }
+}

@@ -1,9 +1,10 @@
-//! A node that may have missed changes asks the other members directly which bricks its volumes have by now.
+//! A node that may have missed changes asks the other members directly which bricks and options its volumes have by now.
 
 use super::node::LocalNode;
 use super::request::FindNewerVolumes;
 use crate::membership::ANSWERS_NO_MEMBER;
 use crate::model::{NodeId, Peer, Refusal, Volume, daemon_port};
+use crate::options::storage_rules;
 use crate::store::{Freshness, Readiness, StockVolume, View};
 use crate::supervise::{MemberVolumes, VolumeBricks};
 use coord_api::Health;
@@ -138,6 +139,7 @@ impl LocalNode {
             id: it.id.0,
             version: it.version,
             bricks: it.bricks.clone(),
+            storage_rules: it.options.as_ref().map(storage_rules),
         };
         Some(later.map(bricks).collect())
     }

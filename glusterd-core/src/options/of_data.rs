@@ -4,7 +4,7 @@ use super::of_process::{is_apart, is_of_process};
 use crate::model::{
     DefragStatus, NUFA, OptionList, SHARDING, SWITCH, Task, TaskKind, Volume, boolean,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The option with which mounts and bricks compress what they send each other.
 pub const COMPRESSION: &str = "network.compression";
@@ -79,6 +79,17 @@ pub fn is_bound_to_data(key: &str) -> bool {
     let fits = |it: &&str| it.strip_suffix('*').map_or(*it == key, |start| key.starts_with(start));
     // Clients that were squashed would be root again, and at a shared process those of other volumes too.
     KEYS.iter().any(fits) || is_of_process(key)
+}
+
+/// The values by which clients store and find files. Clients that differ in one of them misread, or miss, what the others have written.
+/// A switch that is off counts as not set.
+pub fn storage_rules(options: &OptionList) -> BTreeMap<String, String> {
+    let switches =
+        [SHARDING, COMPRESSION, "features.cloudsync"].into_iter().filter(|key| options.is_on(key));
+    let values = [EXTRA_REGEX, RSYNC_REGEX, LAYOUT_ATTRIBUTE].into_iter();
+    let values = values.filter_map(|key| Some((key, options.value(key)?)));
+    let all = switches.map(|key| (key, "on")).chain(values);
+    all.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
 /// A volume's first snapshot leaves the barrier's option behind, switched off.

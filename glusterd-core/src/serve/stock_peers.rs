@@ -12,7 +12,7 @@ use super::dispatch::{CallResult, Program, Reject};
 use super::registry::Connection;
 use crate::host::{Host, OperatorEvent};
 use crate::membership::Members;
-use crate::model::{NodeId, VolumeId, daemon_port};
+use crate::model::{NodeId, OptionList, VolumeId, daemon_port};
 use crate::rpc::peer::{
     ClusterLockRsp, CommitRsp, FriendAddReq, FriendProc, FriendReq, FriendRsp, FriendUpdateRsp,
     LockReq, LockRsp, MgmtHandshakeProc, MgmtHandshakeReq, MgmtHandshakeRsp, MgmtProc, MgmtV3Proc,
@@ -177,8 +177,13 @@ fn volumes_of(dict: &[u8]) -> Vec<StockVolume> {
         if told.int(&key("brick_count")) != Some(bricks.len()) {
             bricks.clear();
         }
+        let text = |part: String| told.lossy_str(&key(&part)).map(String::from);
+        let option = |at: usize| text(format!("key{at}")).zip(text(format!("value{at}")));
+        let options: Vec<_> = (1..).map_while(option).collect();
+        let has_all_options = told.int(&key("opt-count")) == Some(options.len());
         Some(StockVolume {
             bricks,
+            options: has_all_options.then(|| OptionList::from_newest_first(options)),
             name: told.str(&key("name"))?.to_owned(),
             id: VolumeId(told.uuid(&key("volume_id"))?),
             version: told.int(&key("version"))?,
@@ -288,6 +293,7 @@ mod tests {
             id: VolumeId(Uuid::from_u128(n)),
             version,
             bricks: Vec::new(),
+            options: None,
         };
         assert_eq!(volumes_of(&told.encode()), [volume(1, 7), volume(2, 1)]);
         assert_eq!(volumes_of(b"text"), []);

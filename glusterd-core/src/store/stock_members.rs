@@ -1,7 +1,7 @@
 //! Members that run stock's daemon, as long as they are connected to this one.
 
 use super::View;
-use crate::model::{NodeId, VolumeId};
+use crate::model::{NodeId, OptionList, VolumeId};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -32,6 +32,8 @@ pub struct StockVolume {
     pub version: u32,
     /// Id, node and path of each brick, in the volume's order. Empty if the member has not told all of that.
     pub bricks: Vec<(String, NodeId, String)>,
+    /// `None`: the member has not told all of them.
+    pub options: Option<OptionList>,
 }
 
 impl StockMembers {

@@ -1,10 +1,11 @@
-//! Volumes that another member knows in a later version with other bricks than this node does.
+//! Volumes that another member knows in a later version than this node does.
 //!
 //! A client with this node's volfile would write to a brick that has been replaced and note nothing for the one in its place, or
-//! miss the files on new bricks. So a replaced brick is not started, and a volfile that would do harm is not handed out. What runs
+//! miss the files on new bricks, or see the first shard of a file alone. So a replaced brick is not started, and a volfile that would do harm is not handed out. What runs
 //! goes on (decision 0135).
 
 use crate::model::{Brick, NodeId, Volume};
+use crate::options::storage_rules;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use tokio::sync::watch;
@@ -17,13 +18,17 @@ pub struct VolumeBricks {
     pub version: u32,
     /// Id, node and path of each brick, in the volume's order. A brick that replaces another one has its id.
     pub bricks: Vec<(String, NodeId, String)>,
+    /// See [`storage_rules`]. `None`: the node has not told them, as one of a former build.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_rules: Option<BTreeMap<String, String>>,
 }
 
 impl VolumeBricks {
     pub fn of(volume: &Volume) -> VolumeBricks {
         let bricks =
             volume.bricks.iter().map(|it| (it.id.clone(), it.node, it.path.clone())).collect();
-        VolumeBricks { id: volume.id.0, version: volume.version, bricks }
+        let storage_rules = Some(storage_rules(&volume.options));
+        VolumeBricks { id: volume.id.0, version: volume.version, bricks, storage_rules }
     }
 
     pub(super) fn has(&self, brick: &Brick) -> bool {
@@ -43,7 +48,13 @@ impl VolumeBricks {
         self.bricks.iter().map(|(id, ..)| id).eq(former.bricks.iter().map(|it| &it.id))
     }
 
-    /// Whether the clients of the `former` version do harm. They do none for a replaced brick that is down: they note what it
+    /// The key of an option by which the clients of the `former` version store or find files otherwise.
+    pub(super) fn changed_rule(&self, former: &Volume) -> Option<String> {
+        let (now, before) = (self.storage_rules.as_ref()?, storage_rules(&former.options));
+        now.keys().chain(before.keys()).find(|key| now.get(*key) != before.get(*key)).cloned()
+    }
+
+    /// Whether the clients of the `former` version do harm by their bricks. They do none for a replaced brick that is down: they note what it
     /// lacks, which counts for the one in its place. A set of which no brick is left can have its ids too: a set that was added after its
     /// removal gets them again, and a restored snapshot keeps them.
     pub(super) fn forbids(&self, former: &Volume, runs: impl Fn(&Brick) -> bool) -> bool {
@@ -89,7 +100,9 @@ impl NewerVolumes {
         let members = answers.iter().flat_map(BTreeMap::values);
         let all = members.flat_map(|member| member.volumes.iter().map(|it| (&member.name, it)));
         let later = all.filter(|(_, it)| it.id == volume.id.0 && it.version > volume.version);
-        let (name, newest) = later.max_by_key(|(_, it)| it.version)?;
+        // Not all answers have the options of their version: a former build tells none, and the service's has this node's own.
+        let (name, newest) =
+            later.max_by_key(|(_, it)| (it.version, it.changed_rule(volume).is_some()))?;
         Some((name.clone(), newest.clone()))
     }
 }
@@ -120,6 +133,21 @@ mod tests {
             Some(VolumeBricks::of(&numbered(&["/c", "/b"])))
         );
         assert_eq!((replaced(&["/c", "/d"]), replaced(&["/a", "/b", "/c"])), (None, None));
+    }
+
+    #[test]
+    fn only_options_by_which_files_are_stored_or_found_set_clients_apart() {
+        let (former, mut later) = (volume("v", &["/a"]), volume("v", &["/a"]));
+        later.options.set("features.shard", "disable");
+        later.options.set("performance.quick-read", "off");
+        assert_eq!(VolumeBricks::of(&later).changed_rule(&former), None);
+        later.options.set("features.shard", "enable");
+        for (told, here) in [(&later, &former), (&former, &later)] {
+            assert_eq!(VolumeBricks::of(told).changed_rule(here).unwrap(), "features.shard");
+        }
+        let of_former_build = format!(r#"{{"id": "{}", "version": 9, "bricks": []}}"#, later.id.0);
+        let told: VolumeBricks = serde_json::from_str(&of_former_build).unwrap();
+        assert_eq!(told.changed_rule(&later), None);
     }
 
     #[tokio::test]

@@ -9,9 +9,11 @@ impl Supervisor {
         let (name, newer) = self.newer_volumes.after(volume).await?;
         let runs =
             |brick: &Brick| brick.node == me && self.brick(&volume.name, &brick.path).is_some();
-        newer
-            .forbids(volume, runs)
-            .then(|| format!("{name} has a later version of {} with other bricks.", volume.name))
+        let difference = match newer.forbids(volume, runs) {
+            true => "other bricks".to_owned(),
+            false => format!("another {}", newer.changed_rule(volume)?),
+        };
+        Some(format!("{name} has a later version of {} with {difference}.", volume.name))
     }
 
     /// # Errors

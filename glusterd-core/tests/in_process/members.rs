@@ -421,7 +421,8 @@ fn a_member_with_stocks_daemon_and_later_volumes_holds_the_others() {
     let second = pool.view(1).me;
     pool.kill(1);
     let id = VolumeId(Uuid::from_u128(7));
-    let later = StockVolume { name: "later".into(), id, version: 1, bricks: Vec::new() };
+    let later =
+        StockVolume { name: "later".into(), id, version: 1, bricks: Vec::new(), options: None };
     let told = StockVolumes { at: [192, 0, 2, 2].into(), volumes: vec![later] };
     pool.parts(0).store.stock_members.set_volumes(second, Some(told));
     pool.until("changes are refused", |pool| {

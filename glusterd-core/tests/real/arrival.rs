@@ -558,6 +558,23 @@ fn a_node_that_missed_a_replacement_serves_no_former_brick_beside_stocks_daemons
     assert_eq!(field.node(3).sh("pgrep -c glusterfsd").out, "0\n");
 }
 
+/// A mount with the former volfile would see the first shard of each file alone.
+#[test]
+fn a_node_that_missed_sharding_hands_out_no_former_volfile_beside_stocks_daemons() {
+    let field = stock();
+    field.must(1, "volume create plain node3:/srv/b/plain force");
+    field.must(1, "volume start plain");
+    field.cut_power(3);
+    for set in ["volume set a features.shard on", "volume set plain performance.quick-read off"] {
+        field.until(set, SETTLE, |field| field.gluster(1, set).exit == 0);
+    }
+    field.start(3);
+    assert_ne!(field.client.sh("umount /mnt/m; mount -t glusterfs node3:/a /mnt/m").exit, 0);
+    let log = field.node(3).read("/var/log/glusterfs/glusterd.log");
+    assert!(log.contains("has a later version of a with another features.shard"), "{log}");
+    field.must_mount("mount -t glusterfs node3:/plain /mnt/m");
+}
+
 /// Adds limits to the list of a volume, the same ones on each node.
 fn add_quota_limits(node: &Sandbox, volume: &str, count: usize) {
     let limits =

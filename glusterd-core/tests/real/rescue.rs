@@ -359,6 +359,8 @@ fn a_master_that_returns_to_a_pool_begun_anew_serves_no_replaced_brick() {
     field.must(1, "volume start v");
     field.must(1, "volume create w node2:/srv/b/w force");
     field.must(1, "volume start w");
+    field.must(1, "volume create x node2:/srv/b/x force");
+    field.must(1, "volume start x");
     field.cut_power(1);
     field.kill(2);
     field.node(2).sh("rm -r /var/lib/glusterd/coordination/local");
@@ -367,6 +369,7 @@ fn a_master_that_returns_to_a_pool_begun_anew_serves_no_replaced_brick() {
     field.must(2, "peer probe node3");
     field.must(2, "volume replace-brick v node1:/srv/b/v node3:/srv/b/v commit force");
     field.must(2, "volume add-brick w node3:/srv/b/w force");
+    field.must(2, "volume set x features.shard on");
     // The only member that node1 knows is slow to answer.
     field.node(2).sh("kill -STOP $(cat /run/glusterd.pid)");
     field.start(1);
@@ -386,9 +389,17 @@ fn a_master_that_returns_to_a_pool_begun_anew_serves_no_replaced_brick() {
     field.until("node2 is held", SETTLE, |field| {
         field.node(2).sh("glusterd coordinator keep").err.contains("detached")
     });
-    assert_ne!(field.client.sh("mount -t glusterfs node1:/w /mnt/m").exit, 0);
-    field.node(1).until("the log has the reason", SETTLE, |node| {
-        node.read("/var/log/glusterfs/glusterd.log").contains("node2 has a later version of w")
+    let mount = |name| {
+        field
+            .client
+            .sh(&format!("mkdir /mnt/{name}; mount -t glusterfs node1:/{name} /mnt/{name}"))
+            .exit
+    };
+    assert!(!field.each(&[0, 1], |at| mount(["w", "x"][at])).contains(&0));
+    field.node(1).until("the log has the reasons", SETTLE, |node| {
+        let log = node.read("/var/log/glusterfs/glusterd.log");
+        log.contains("node2 has a later version of w with other bricks")
+            && log.contains("node2 has a later version of x with another features.shard")
     });
 }
 
