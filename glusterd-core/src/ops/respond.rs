@@ -83,9 +83,10 @@ impl LocalNode {
             NodeRequest::ExpectBricks(r) => done(async { self.expect_bricks(&r.paths) }).await,
             NodeRequest::GetRunningTime(r) => response(r, self.running_time(&r.volume)),
             NodeRequest::FindMounts(r) => response(r, self.find_mounts(&r.volume).await),
-            NodeRequest::FindNeighbours(r) => {
-                response(r, Ok(self.supervisor.neighbours(&r.volume, r.planned)))
-            }
+            NodeRequest::FindNeighbours(r) => response(
+                r,
+                Ok(self.supervisor.neighbours(&self.store.view(), &r.volume, r.planned).await),
+            ),
             NodeRequest::FindServed(r) => response(r, Ok(self.find_served(&r.volume).await)),
             NodeRequest::CountMounts(r) => response(r, self.count_mounts(&r.volume).await),
             NodeRequest::FindStranded(r) => response(r, Ok(self.find_stranded(&r.volume).await)),

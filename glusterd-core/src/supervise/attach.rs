@@ -19,7 +19,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
-use uuid::Uuid;
 
 /// The process loads a graph before it answers.
 const ATTACH_BOUND: Duration = Duration::from_secs(30);
@@ -203,29 +202,6 @@ impl Supervisor {
         }
     }
 
-    /// The other volumes that have, or may get, a brick in a process with one of this volume. `planned`: its id and version. No further
-    /// volume joins it, and it joins none, until it has a later version.
-    pub fn neighbours(&self, volume: &str, planned: Option<(Uuid, u32)>) -> BTreeSet<String> {
-        let mut sharing = self.sharing.lock();
-        if let Some((id, version)) = planned {
-            sharing.note_plan(id, version);
-        }
-        let mut placed =
-            Vec::from_iter(sharing.attaching.iter().map(|(key, pid)| (key.volume.clone(), *pid)));
-        placed
-            .extend(self.unanswered_attaches.lock().values().map(|it| (it.volume.clone(), it.pid)));
-        placed.extend(
-            self.bricks.lock().iter().filter_map(|(key, record)| {
-                Some((key.volume.clone(), record.state.running()?.pid))
-            }),
-        );
-        let (own, others): (Vec<_>, Vec<_>) =
-            placed.into_iter().partition(|(name, _)| name.as_str() == volume);
-        let pids = BTreeSet::from_iter(own.into_iter().map(|(_, pid)| pid));
-        let shared = others.into_iter().filter(|(_, pid)| pids.contains(pid));
-        shared.map(|(name, _)| name.to_string()).collect()
-    }
-
     /// Chooses and notes the choice in one step, so that [`Supervisor::neighbours`] either prevents it or sees it.
     fn choose_companion(
         &self,
@@ -259,18 +235,13 @@ impl Supervisor {
         };
         answer.abort();
         tracing::info!(path = key.path, pid = process.pid, is_attached, "a late attach has ended");
-        let _turn = self.turns.take(&key.volume).await;
+        let turn = self.turns.take(&key.volume).await;
+        let view = self.serving.newest();
         let is_unwanted =
             self.unanswered_attaches.lock().get(&key.path).is_some_and(|it| it.is_unwanted);
         if is_unwanted && is_attached {
-            if let Some(view) = self.serving.newest() {
-                self.reload_before_detach(&view, &process).await;
-            }
-            self.note_detach(&pid_file).await;
-            match self.terminate(&key.path, &process, false).await {
-                Ok(()) => self.unlink(&pid_file).await,
-                Err(why) => self.note_unanswered_stop(&key, &process, &pid_file, &why),
-            }
+            let _noted_for_the_next_try =
+                self.detach(view.as_deref(), &key, &process, &pid_file).await;
         } else if !is_attached {
             process_memory::note_left(&*self.host, &key.path, process.pid).await;
             self.unlink(&pid_file).await;
@@ -281,6 +252,65 @@ impl Supervisor {
                 retry.again = Instant::now();
             }
         });
+        drop(turn);
+        if let Some(view) = view.filter(|_| is_unwanted && is_attached) {
+            self.resume_bitrot_daemon(view).await;
+        }
+    }
+
+    /// Takes a brick out of a process that has attached it late. `view`: `None` before the daemon has one.
+    ///
+    /// # Errors
+    /// The process does not answer, which is noted for the brick's next start or stop.
+    async fn detach(
+        &self,
+        view: Option<&View>,
+        key: &BrickKey,
+        process: &Running,
+        pid_file: &str,
+    ) -> Result<(), String> {
+        self.note_detach(pid_file).await;
+        let _pause = match view {
+            Some(view) => self.prepare_detach(view, Some(&key.volume), process).await,
+            None => None,
+        };
+        let outcome = self.terminate(&key.path, process, false).await;
+        match &outcome {
+            Ok(()) => self.unlink(pid_file).await,
+            Err(why) => self.note_unanswered_stop(key, process, pid_file, why),
+        }
+        outcome
+    }
+
+    /// For a brick that has left its volume between a late answer and its next try, which would have found it in its process.
+    ///
+    /// # Errors
+    /// The process keeps it.
+    pub(super) async fn end_attached_late(
+        &self,
+        view: &View,
+        key: &BrickKey,
+        pid_file: &str,
+    ) -> Result<(), String> {
+        // The folder may be another volume's by now.
+        let mut wanted = view
+            .volumes
+            .values()
+            .chain(view.snapshot_volumes())
+            .flat_map(|it| it.local_bricks(view.me));
+        if wanted.any(|(_, brick)| brick.path == key.path) {
+            return Ok(());
+        }
+        let Some(process) = self.host.process_of(pid_file).await else { return Ok(()) };
+        let Some(running) = brick::adopted(&process).filter(|it| it.is_multiplexing) else {
+            return Ok(());
+        };
+        // The pid file may be left from a process that has ended. Below a link this looks at the disk, which may hang.
+        let gone = Brick::new(view.me, String::new(), key.path.clone());
+        match timeout(FORMER_ATTACH_BOUND, self.has_open(&process, &gone)).await {
+            Ok(false) => Ok(()),
+            _ => self.detach(Some(view), key, &running, pid_file).await,
+        }
     }
 
     /// A process that was killed keeps its socket, and is not reported as ended, while one of its threads waits for a disk.

@@ -239,6 +239,9 @@ impl Supervisor {
             self.finish_stop(&key.path).await?;
             // Somebody may have started it by hand.
             self.end_unrecorded(view, key).await?;
+            if record.state == State::Dead {
+                self.end_attached_late(view, key, &record.pid_file).await?;
+            }
             self.change_brick(key, |record| record.state = State::Stopped);
         }
         self.processes_changed();
@@ -259,12 +262,15 @@ impl Supervisor {
         // A process that can be shared ends itself with its last brick: it alone knows of one that is being attached.
         if is_shared || graceful || running.is_multiplexing {
             // Bricks that are recorded as stopped may still be leaving the process.
-            if is_shared || running.is_multiplexing {
-                self.prepare_detach(view, Some(&key.volume), running).await;
+            let pause = if is_shared || running.is_multiplexing {
+                self.prepare_detach(view, Some(&key.volume), running).await
             } else {
                 self.reload_before_detach(view, running).await;
-            }
-            match self.terminate(&key.path, running, graceful).await {
+                None
+            };
+            let answered = self.terminate(&key.path, running, graceful).await;
+            drop(pause);
+            match answered {
                 Ok(()) if is_shared => return Ok(()),
                 Ok(()) if self.host.exited(&running.reference(), Some(TERMINATE_BOUND)).await => {
                     return Ok(());
@@ -329,7 +335,7 @@ impl Supervisor {
         match self.running_brick(volume, brick).await {
             // A shared process may carry bricks that stay, so it is never killed; with its last brick it ends itself.
             Some(running) if running.is_multiplexing => {
-                self.prepare_detach(view, Some(&key.volume), &running).await;
+                let _pause = self.prepare_detach(view, Some(&key.volume), &running).await;
                 match self.terminate(&key.path, &running, false).await {
                     Err(_)
                         if self.host.exited(&running.reference(), Some(TERMINATE_BOUND)).await =>

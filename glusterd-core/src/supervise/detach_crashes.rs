@@ -17,6 +17,7 @@ use crate::model::VolumeName;
 use crate::store::View;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::RwLockReadGuard;
 use tokio::time::Instant;
 
 /// A crash within this time after a stop counts as its consequence. It includes the writing of a core file.
@@ -26,33 +27,38 @@ const BITROT_DAEMON: ServiceInstance<'static> = ServiceInstance { kind: &BITD, v
 
 impl Supervisor {
     /// To be called before a brick is asked to leave a process that goes on. `volume` is the brick's, where that is known.
-    /// Afterwards [`Supervisor::converge`] or [`Supervisor::resume_bitrot_daemon`] has to start the bitrot daemon again.
+    /// The bitrot daemon stays down until the result is dropped. Afterwards [`Supervisor::converge`] or
+    /// [`Supervisor::resume_bitrot_daemon`] has to start it again.
+    #[must_use]
     pub(super) async fn prepare_detach(
         &self,
         view: &View,
         volume: Option<&VolumeName>,
         process: &Running,
-    ) {
-        // The first look spares all other bricks the wait for the services. A daemon that is recorded as stopped may still be ending.
-        if self.may_be_followed(view, volume) {
-            let end = async {
-                // One that has not started could be tried again meanwhile.
-                let may_run = self
-                    .service_record(BITROT_DAEMON)
-                    .is_none_or(|it| it.state.running().is_some() || it.has_not_started);
-                if may_run
-                    && self.may_be_followed(view, volume)
-                    && let Err(why) = self.end_service(view, BITROT_DAEMON).await
-                {
-                    tracing::warn!(why, "the bitrot daemon has not ended before a brick leaves");
-                }
-            };
-            self.serving.alone(end).await;
-        }
+    ) -> Option<RwLockReadGuard<'_, ()>> {
+        // The first look spares all other bricks the wait for the bitrot daemon. One that is recorded as stopped may still be ending.
+        let pause = match self.may_be_followed(view, volume) {
+            true => Some(self.bitrot_pause.begin(self.end_bitrot_daemon(view, volume)).await),
+            false => None,
+        };
         self.reload_before_detach(view, process).await;
         // The waits above may have used up the time in which a crash counts.
         if let Some(detach) = self.detaches.lock().get_mut(&process.pid) {
             detach.at = Instant::now();
+        }
+        pause
+    }
+
+    async fn end_bitrot_daemon(&self, view: &View, volume: Option<&VolumeName>) {
+        // One that has not started could be tried again meanwhile.
+        let may_run = self
+            .service_record(BITROT_DAEMON)
+            .is_none_or(|it| it.state.running().is_some() || it.has_not_started);
+        if may_run
+            && self.may_be_followed(view, volume)
+            && let Err(why) = self.end_service(view, BITROT_DAEMON).await
+        {
+            tracing::warn!(why, "the bitrot daemon has not ended before a brick leaves");
         }
     }
 
@@ -60,6 +66,8 @@ impl Supervisor {
     pub(super) fn leaves_shared_process(&self, view: &View, step: &Move) -> bool {
         let Move::Stop(key) = step else { return false };
         match self.bricks.lock().get(key) {
+            // It may have been attached late.
+            Some(record) if record.state == State::Dead => multiplexed(view),
             Some(record) => record.state.running().is_some_and(|it| it.is_multiplexing),
             None => multiplexed(view),
         }
@@ -84,12 +92,12 @@ impl Supervisor {
         }
     }
 
-    /// Starts the bitrot daemon if [`Supervisor::prepare_detach`] has ended it. Failures are logged.
+    /// Starts the bitrot daemon if [`Supervisor::prepare_detach`] has ended it, or has kept it from being brought in line. Failures are logged.
     pub(super) async fn resume_bitrot_daemon(self: &Arc<Supervisor>, view: Arc<View>) {
         let view = self.serving.newest().unwrap_or(view);
         let is_stopped =
             self.service_record(BITROT_DAEMON).is_some_and(|it| it.state == State::Stopped);
-        if is_stopped && !wanted(&view, BITROT_DAEMON).is_empty() {
+        if is_stopped && !wanted(&view, BITROT_DAEMON).is_empty() || self.bitrot_pause.is_owed() {
             self.serve(view).await;
         }
     }

@@ -11,6 +11,7 @@
 
 mod attach;
 mod barrier;
+mod bitrot_pause;
 mod brick;
 mod brick_ends;
 mod brick_retry;
@@ -28,6 +29,7 @@ mod launch;
 mod lost_disk;
 mod missed_folders;
 mod mounts;
+mod neighbours;
 mod newer_volumes;
 mod notices;
 mod outdated_work;

@@ -13,6 +13,7 @@ use crate::host::{Dirs, Host, VOLUME_ID, driver_of, snapshot_under};
 use crate::model::{Brick, BrickMount, NodeId, UnownedBricks, Volume, VolumeName};
 use crate::store::View;
 use futures_util::future::join_all;
+use nix::libc::{ENODATA, ENOENT};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -170,6 +171,7 @@ impl Supervisor {
             }
         }
         self.end_forgotten(view, &bricks).await;
+        self.resume_bitrot_daemon(view.clone()).await;
         let places = self.places(view, unowned.discards_files).await?;
         let remove = async |brick: &Brick| {
             let Some(volume) = self.kept_for(&places, brick, unowned.discards_files).await? else {
@@ -205,7 +207,7 @@ impl Supervisor {
     /// volume's file system is to go, on which others may have made bricks. Plain snapshots have to be removable beside a disk that hangs.
     ///
     /// # Errors
-    /// With `must_know`, the links on the way to a brick are not read in time.
+    /// With `must_know`, the links on the way to a brick are not read in time, or a brick is not there.
     async fn places(
         &self,
         view: &View,
@@ -228,6 +230,9 @@ impl Supervisor {
                     ),
                 }
             }
+            if must_know && brick.mount.is_none() {
+                self.refuse_absent(volume, brick).await?;
+            }
             places.dedup();
             Ok(Vec::from_iter(places.into_iter().map(|place| (place, volume.name.clone()))))
         };
@@ -236,6 +241,20 @@ impl Supervisor {
         });
         let places: Result<Vec<_>, String> = join_all(own).await.into_iter().collect();
         Ok(places?.concat())
+    }
+
+    /// # Errors
+    /// The brick's folder is missing or has no mark, as while its file system is not mounted. Nothing tells which one that is.
+    async fn refuse_absent(&self, volume: &Volume, brick: &Brick) -> Result<(), String> {
+        let (host, path) = (self.host.clone(), brick.path.clone());
+        let read = async move { host.xattr(&path, VOLUME_ID).await };
+        match self.on_disk_of(volume, brick, read).await?.map_err(|error| error.raw_os_error()) {
+            Err(Some(ENOENT | ENODATA)) => Err(format!(
+                "The brick {} of {} is not there, and may lie on the file system that is to go. Mount it, or replace it",
+                brick.path, volume.name
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Notes this node's bricks that volumes have left, for those that a former build has mounted.

@@ -5,8 +5,8 @@ use super::notices::HEALER;
 use super::record::{Running, State};
 use super::retry_pause::ServiceAttempt;
 use super::service::{
-    SCRUB, SERVICES, SNAPD, ServiceInstance, ServiceKey, ServiceKind, ServiceMove, ServiceRecord,
-    ServiceScope, Stamp, decide, topology, wanted,
+    BITD, SCRUB, SERVICES, SNAPD, ServiceInstance, ServiceKey, ServiceKind, ServiceMove,
+    ServiceRecord, ServiceScope, Stamp, decide, topology, wanted,
 };
 use super::serving::Failure;
 use super::supervisor::Supervisor;
@@ -180,6 +180,11 @@ impl Supervisor {
         view: &Arc<View>,
         service: ServiceInstance<'_>,
     ) -> Result<(), String> {
+        let _no_brick_leaves =
+            match (service.kind.name == BITD.name).then(|| self.bitrot_pause.exclude()) {
+                Some(None) => return Ok(()),
+                guard => guard,
+            };
         let stamp = wanted(view, service);
         let volfile = service.volfile(self.host.dirs());
         let shape = match stamp.is_empty() {

@@ -163,7 +163,7 @@ impl Supervisor {
                 {
                     continue;
                 }
-                self.prepare_detach(view, Some(&volume.name), &running).await;
+                let _pause = self.prepare_detach(view, Some(&volume.name), &running).await;
                 match self.terminate(&brick.path, &running, false).await {
                     Ok(()) => self.unlink(pid_file).await,
                     Err(err) => tracing::error!(pid_file, err, "a brick that nothing wants stays"),
@@ -227,7 +227,7 @@ impl Supervisor {
         };
         match path {
             Some(path) => {
-                self.prepare_detach(view, None, &shared).await;
+                let _pause = self.prepare_detach(view, None, &shared).await;
                 self.terminate(path, &shared, false).await?;
             }
             None => tracing::warn!(

@@ -1,5 +1,6 @@
 //! Owns this node's processes as far as they are wanted or not: brings them in line, looks, calls.
 
+use super::bitrot_pause::BitrotPause;
 use super::counters::TaskCounters;
 use super::disk_reads::DiskReads;
 use super::first_quorum::FirstQuorum;
@@ -128,6 +129,7 @@ pub struct Supervisor {
     pub(super) reloading: Turns<i32>,
     pub(super) reloaded: Mutex<HashMap<i32, tokio::time::Instant>>,
     pub(super) serving: Serving,
+    pub(super) bitrot_pause: BitrotPause,
     pub(super) service_retry: Mutex<ServiceRetry>,
     pub(super) watched: Mutex<HashSet<Running>>,
     pub(super) tasks: Mutex<Vec<AbortOnDropHandle<()>>>,
@@ -180,6 +182,7 @@ impl Supervisor {
             reloading: Turns::default(),
             reloaded: Mutex::default(),
             serving: Serving::default(),
+            bitrot_pause: BitrotPause::default(),
             service_retry: Mutex::default(),
             watched: Mutex::default(),
             tasks: Mutex::default(),

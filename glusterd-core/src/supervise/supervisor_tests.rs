@@ -866,3 +866,98 @@ async fn the_first_copies_of_a_volume_are_healed_on_request() {
     node.converge().await;
     assert!(node.supervisor.healing.lock()[&name("v")]._requests.is_some());
 }
+
+/// With the volumes `v` and `w`, whose bricks share a process.
+async fn multiplexed(change: fn(&mut Volume)) -> SupervisedNode {
+    let volumes = vec![volume("v", &["/bricks/a"]), volume("w", &["/bricks/c"])];
+    let mut node = SupervisedNode::new(volumes).await;
+    node.view = with_global(node.view, "cluster.brick-multiplex", "on");
+    ["v", "w"].into_iter().for_each(|it| node.change(it, change));
+    assert_eq!(node.converge().await, [""; 0]);
+    assert_eq!(node.pid("v", "/bricks/a"), node.pid("w", "/bricks/c"));
+    node.client.calls();
+    node
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_brick_with_bitrot_detection_leaves_while_another_service_hangs() {
+    let mut node = multiplexed(|v| v.options.set("features.bitrot", "on")).await;
+    node.change("v", |v| v.status = Status::Stopped);
+    let hang = node.supervisor.serving.alone(tokio::time::sleep(Duration::from_secs(60)));
+    let meanwhile = async {
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        assert_eq!(node.client.calls(), [(BrickProc::TERMINATE, "/bricks/a".to_owned())]);
+    };
+    tokio::join!(biased; hang, node.converge(), meanwhile);
+}
+
+/// It would connect to the brick, and the process could crash (`detach_crashes`).
+#[tokio::test(start_paused = true)]
+async fn no_change_of_another_volume_starts_the_bitrot_daemon_while_a_brick_leaves() {
+    let node = multiplexed(|v| v.options.set("features.bitrot", "on")).await;
+    let has_bitrot_daemon = || node.running().iter().any(|it| it == "v:bitd");
+    let (v, w) = (name("v"), [name("w")]);
+    let meanwhile = async {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        assert!(!has_bitrot_daemon());
+        node.supervisor.converge(Arc::new(node.view.clone()), &w).await;
+        assert!(node.client.calls().iter().all(|it| it.0 != BrickProc::TERMINATE));
+        assert!(!has_bitrot_daemon());
+    };
+    tokio::join!(node.supervisor.suspend_brick(&node.view, &v, "/bricks/a"), meanwhile).0.unwrap();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert!(has_bitrot_daemon());
+}
+
+/// Such a brick is recorded as dead until its next try finds it in the process.
+#[tokio::test(start_paused = true)]
+async fn a_brick_that_was_attached_late_leaves_its_process_with_its_volume() {
+    let mut node = multiplexed(|_| ()).await;
+    node.host.open_path(node.pid("v", "/bricks/a"), "/bricks/a");
+    node.supervisor
+        .change_brick(&BrickKey::new(&name("v"), "/bricks/a"), |it| it.state = State::Dead);
+    node.change("v", |v| v.bricks.clear());
+    assert_eq!(node.converge().await, [""; 0]);
+    assert!(node.client.calls().contains(&(BrickProc::TERMINATE, "/bricks/a".to_owned())));
+    assert!(node.supervisor.brick(&name("w"), "/bricks/c").is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_daemon_knows_which_volumes_share_a_process_before_it_has_adopted_them() {
+    let node = multiplexed(|_| ()).await.restart();
+    assert_eq!(node.supervisor.neighbours(&node.view, "v", None).await, ["w".to_owned()].into());
+}
+
+/// Stock's daemon makes a brick on a clone's file system too, where an administrator has mounted a folder of that.
+#[tokio::test]
+async fn a_volumes_former_file_system_stays_while_a_brick_that_may_lie_on_it_is_not_mounted() {
+    let node = restored(true).await;
+    let bricks = node.view.volumes[&name("v")].bricks.clone();
+    let unowned = crate::model::UnownedBricks::new(Uuid::nil(), bricks);
+    let unowned = crate::model::UnownedBricks { discards_files: true, ..unowned };
+    let other = volume("w", &["/bricks/w"]);
+    let now = Arc::new(view(vec![other.clone()]));
+    let why = node.supervisor.remove_bricks(&now, &unowned).await.unwrap_err();
+    assert!(why.contains("/bricks/w"), "{why}");
+    assert_eq!(node.host.snapshots.names(), ["ab_0"]);
+    prepare(&node.host, &other).await;
+    node.supervisor.remove_bricks(&now, &unowned).await.unwrap();
+    assert_eq!(node.host.snapshots.names(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bitrot_daemon_that_was_passed_over_for_a_leaving_brick_is_started_afterwards() {
+    let mut node = multiplexed(|v| v.options.set("features.bitrot", "on")).await;
+    let bitrot_daemon = |node: &SupervisedNode| node.supervisor.service("bitd", &name("v"));
+    node.host.kill(bitrot_daemon(&node).unwrap().pid);
+    node.until(|node| bitrot_daemon(node).is_none()).await;
+    node.change("w", |w| w.start_epoch += 1);
+    let (view, v) = (Arc::new(node.view.clone()), name("v"));
+    let process = node.supervisor.brick(&v, "/bricks/a").unwrap();
+    let pause = node.supervisor.prepare_detach(&view, Some(&v), &process).await;
+    assert_eq!(node.converge().await, [""; 0]);
+    assert_eq!(bitrot_daemon(&node), None);
+    drop(pause);
+    node.supervisor.resume_bitrot_daemon(view).await;
+    assert!(bitrot_daemon(&node).is_some());
+}
