@@ -4,6 +4,9 @@ use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use utoipa::ToSchema;
 
+/// Part of a remedy: the commands that take the bricks from a node that is gone for good.
+pub(super) const TAKE_BRICKS: &str = "'gluster volume replace-brick', in a volume without copies 'remove-brick ... force', which gives up their files";
+
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema,
 )]

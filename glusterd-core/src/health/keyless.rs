@@ -1,6 +1,6 @@
 //! Members that the built-in store knows by no key yet, so that somebody else could pass for them.
 
-use super::finding::{Finding, Severity, finding};
+use super::finding::{Finding, Severity, TAKE_BRICKS, finding};
 use crate::model::NodeId;
 use crate::store::View;
 use std::collections::BTreeMap;
@@ -46,7 +46,7 @@ impl KeylessMember {
                 ),
                 format!(
                     "Start glusterd on {name}. If it runs, 'glusterd coordinator begin' shows whether it has begun a pool apart. If it will \
-                     not come: move its bricks ('gluster volume replace-brick') and take it out, with 'gluster peer detach {name} force'"
+                     not come: take its bricks away ({TAKE_BRICKS}) and take it out, with 'gluster peer detach {name} force'"
                 ),
             ),
         };

@@ -4,7 +4,7 @@
 //! its row in `findings`; a symptom of a node, a variant in `report.rs` and an arm in `symptoms.rs`.
 
 use super::clients::ClientRange;
-use super::finding::{Finding, Severity, finding, of_volume};
+use super::finding::{Finding, Severity, TAKE_BRICKS, finding, of_volume};
 use super::keyless::KeylessMember;
 use super::misplaced::MisplacedMember;
 use super::report::NodeReport;
@@ -155,7 +155,7 @@ fn node_away(view: &View, peer: &Peer) -> Option<Finding> {
             now.id, peer.id
         );
         let remedy = format!(
-            "'gluster peer detach {name} force' takes the one out that is away, once 'gluster volume replace-brick' has moved any bricks of it"
+            "'gluster peer detach {name} force' takes the one out that is away, once it has no bricks ({TAKE_BRICKS})"
         );
         return Some(finding("node-away", severity, &name, reason, remedy));
     }
@@ -165,7 +165,7 @@ fn node_away(view: &View, peer: &Peer) -> Option<Finding> {
         "See whether the machine is up and start the daemon there: 'systemctl start glusterd'. If it \
          runs, 'glusterd coordinator status' there says why it does not reach the service; the daemon of GlusterFS itself \
          never does. If it was installed anew with its former uuid: 'gluster peer probe {name}'. If {name} will not come \
-         back, move its bricks ('gluster volume replace-brick') and take it out: 'gluster peer detach {name} force'"
+         back, take its bricks away ({TAKE_BRICKS}) and take it out: 'gluster peer detach {name} force'"
     );
     Some(finding("node-away", severity, &name, reason, remedy))
 }
