@@ -106,6 +106,24 @@ pub fn blamed(view: &View, node: NodeId, error: &NodeError, [before, after]: Bla
     Refusal::staged(text).with_errno(error.errno())
 }
 
+/// As [`blamed`], for a request that has an effect outside of the store. If the node may still carry it out, the refusal says so with
+/// `what_now`: sentences that name the effect, and what to do about it.
+pub fn blamed_for_effect(
+    view: &View,
+    node: NodeId,
+    error: &NodeError,
+    words: Blame,
+    what_now: &str,
+) -> Refusal {
+    let refusal = blamed(view, node, error, words);
+    let is_unanswered = error.is_silence() && !error.is_unasked();
+    if !is_unanswered && error.errno() != errno::OUTCOME_UNKNOWN {
+        return refusal;
+    }
+    let text = format!("{}. {what_now}", refusal.text.trim_end_matches('.'));
+    Refusal::staged(text).with_errno(errno::OUTCOME_UNKNOWN)
+}
+
 /// What this node responds.
 ///
 /// # Errors

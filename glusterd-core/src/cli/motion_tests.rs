@@ -809,3 +809,16 @@ async fn a_silent_node_does_not_pass_for_a_failed_disk() {
     let (text, _) = commit_on(&nodes, &op, &view).unwrap_err();
     assert!(text.contains("may have files that no other brick serves"), "{text}");
 }
+
+#[test]
+fn a_brick_whose_node_falls_silent_at_its_stop_may_be_down() {
+    let op = replace("GF_RESET_OP_START", "h2:/b1", "h2:/b1");
+    let nodes = ScriptedNodes::new(|node, request| match request {
+        NodeRequest::RetireBrick(_) => NodeResponse::Silent("gone".into()),
+        _ => respond(node, request),
+    });
+    let refused =
+        nodes.run(&op, &pool(Layout::DISTRIBUTE, 2, |_| {}), &mut Dict::new()).unwrap_err();
+    assert!(refused.text.contains("may have been stopped"), "{refused:?}");
+    assert_eq!(refused.errno, crate::model::errno::OUTCOME_UNKNOWN);
+}

@@ -6,7 +6,9 @@
 //!
 //! Facts: glusterd-quota.c:490-1380, 1597-1760, 2027-2190; glusterd-utils.c:12700-12830 (v10.3).
 
-use super::common::{self, CommandArgs, PoolStatus, STAGING, all_done, done_here, some_holders};
+use super::common::{
+    self, CommandArgs, PoolStatus, STAGING, all_done, blamed_for_effect, done_here, some_holders,
+};
 use super::flush::flush_on;
 use crate::model::{Brick, LimitKind, QUOTA_LIMITS_MAX, QuotaLimit, ROOT_GFID, Refusal, Volume};
 use crate::ops::{Access, ChangeQuota, Commit, Operation, PlanContext, QuotaStep};
@@ -55,6 +57,7 @@ const TUNABLES: std::ops::RangeInclusive<u32> = 7..=10;
 const OBJECTS_FROM: u32 = 12;
 /// Stock knows quota's present shape since then (3.7.12).
 const OP_VERSION_MIN: u32 = 30_712;
+const LIMIT_UNKNOWN: &str = "Bricks may still take the change, which the list of limits then lacks. Repeat the command when the volume answers";
 
 /// QUOTA.
 pub struct QuotaCommand {
@@ -198,7 +201,10 @@ impl QuotaCommand {
             refuse_unreached_set(cx, volume, "Nothing has been changed").await?;
         }
         // A limit that there is can be raised during an outage too.
-        done_here(cx, self.step(step)).await?;
+        let changed = cx.ask_here(self.step(step)).await;
+        changed.map_err(|error| {
+            blamed_for_effect(cx.view, cx.view.me, &error, STAGING, LIMIT_UNKNOWN)
+        })?;
         let reached = volume.bricks.iter().filter(|brick| cx.view.alive.contains(&brick.node));
         flush_on(cx, &Vec::from_iter(reached), &[&format!("/{path}")]).await;
         if is_root {
@@ -330,8 +336,8 @@ impl Operation for QuotaCommand {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ops::NodeResponse;
     use crate::ops::scripted::ScriptedNodes;
+    use crate::ops::{NodeRequest, NodeResponse, ResponseBody};
     use crate::supervise::sample::{self, OTHER};
 
     #[test]
@@ -349,6 +355,23 @@ mod tests {
         let limit = QuotaCommand::parse(&pairs.into_iter().collect()).unwrap();
         let refused = nodes.run(&limit, &view, &mut Dict::new()).unwrap_err();
         assert_eq!(refused.text, "Staging failed on other. Error: no");
+    }
+
+    #[test]
+    fn a_limit_without_an_answer_may_have_been_set() {
+        let mut volume = sample::volume("v", &["/a"]);
+        volume.options.set("features.quota", "on");
+        let nodes = ScriptedNodes::new(|_, request| match request {
+            NodeRequest::Quota(ChangeQuota { ask: QuotaStep::Gfids { .. }, .. }) => {
+                Some(Uuid::from_u128(7).to_string()).into_response()
+            }
+            _ => NodeResponse::Silent("no answer".into()),
+        });
+        let pairs = [("volname", "v"), ("type", "3"), ("path", "/d"), ("hard-limit", "1")];
+        let limit = QuotaCommand::parse(&pairs.into_iter().collect()).unwrap();
+        let refused = nodes.run(&limit, &sample::view(vec![volume]), &mut Dict::new()).unwrap_err();
+        assert!(refused.text.contains("may still take the change"), "{refused:?}");
+        assert_eq!(refused.errno, crate::model::errno::OUTCOME_UNKNOWN);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! `volume replace-brick … commit force` and `volume reset-brick … start|commit [force]`.
 //!
 //! Both put a brick in another one's place: same position, same id. A reset puts it where it was,
-//! on what is mounted there now. Every refusal carries op_errno 0.
+//! on what is mounted there now. Every refusal that stock has too carries op_errno 0.
 //!
 //! Facts: glusterd-replace-brick.c:160-470, glusterd-reset-brick.c:30-370, glusterd-utils.c
 //! `glusterd_brick_op_prerequisites` (v10.3).
@@ -389,8 +389,8 @@ impl Operation for ReplaceBrick {
 
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let reset = self.as_reset(cx).await;
-        let commit =
-            reset.as_ref().unwrap_or(self).plan(cx).await.map_err(|no| no.with_errno(0))?;
+        let planned = reset.as_ref().unwrap_or(self).plan(cx).await;
+        let commit = planned.map_err(|no| no.with_errno_if_certain(0))?;
         common::put_id(cx.view, &self.volume, reply);
         Ok(commit)
     }

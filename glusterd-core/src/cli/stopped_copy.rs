@@ -3,7 +3,7 @@
 //! The brick is emptied next, and stock's daemon does not look. The command is also the way to give such files up, and the way to stop a brick
 //! whose disk has failed. So a failed disk is no reason to refuse, and the command goes on when it is given again (decisions 0153 and 0177).
 
-use super::common::{PRE_VALIDATION, PoolStatus, blamed, set_of};
+use super::common::{PRE_VALIDATION, PoolStatus, blamed_for_effect, set_of};
 use super::corrupted_files::find_last_intact;
 use super::last_copy::{
     find_lost_quorum, find_needed_fragment, find_silent_thin_arbiter, status_of_sets,
@@ -41,7 +41,12 @@ pub async fn stop_for_reset(
     let warning = warning(cx, volume, at).await;
     let retire = RetireBrick { volume: volume.name.to_string(), path: brick.path.clone(), warning };
     let retired = cx.ask(brick.node, retire).await;
-    retired.map_err(|error| blamed(cx.view, brick.node, &error, PRE_VALIDATION))
+    let what_now = format!(
+        "The brick may have been stopped all the same, which 'gluster volume status {0}' shows. 'gluster volume start {0} force' starts it again",
+        volume.name
+    );
+    retired
+        .map_err(|error| blamed_for_effect(cx.view, brick.node, &error, PRE_VALIDATION, &what_now))
 }
 
 /// It names all harm, since the next command confirms it all. `None`: none was found.

@@ -4,7 +4,7 @@
 //! (v10.3).
 
 use super::common::{
-    self, CommandArgs, STAGING, all_done, answered, done_here, some_holders, started,
+    self, CommandArgs, STAGING, all_done, answered, blamed_for_effect, some_holders, started,
 };
 use super::hosts::find_brick;
 use crate::model::{Brick, NodeId, Refusal};
@@ -109,7 +109,11 @@ impl Operation for ClearLocks {
         if !volume.is_started() {
             return Err(Refusal::staged("Couldn't get port numbers of local bricks"));
         }
-        let summary = done_here(cx, self.clone()).await?;
+        let what_now = "The locks may still be cleared. Look for them in a statedump before you repeat the command, which would clear those of \
+                        their next holder";
+        let summary = cx.ask_here(self.clone()).await;
+        let summary = summary
+            .map_err(|error| blamed_for_effect(cx.view, cx.view.me, &error, STAGING, what_now))?;
         common::put_id(cx.view, &self.volume, reply);
         reply.set_str("lk-summary", summary);
         Ok(None)

@@ -28,6 +28,11 @@ impl Refusal {
         self
     }
 
+    /// As [`Refusal::with_errno`], but an unknown outcome keeps its number, by which the API tells it from a failure.
+    pub fn with_errno_if_certain(self, number: i32) -> Refusal {
+        if self.errno == errno::OUTCOME_UNKNOWN { self } else { self.with_errno(number) }
+    }
+
     pub fn with_ret(mut self, ret: i32) -> Refusal {
         self.ret = ret;
         self

@@ -125,7 +125,10 @@ impl LocalNode {
         let with_reason =
             |error| Refusal::staged(format!("{failed} {}", crate::host::reason(&error)));
         let file = format!("{SHARED}/{CONF}");
-        let conf = self.host.text_if_there(&file, CONF_BYTES_MAX).await.map_err(with_reason)?;
+        // After the commit only a refusal makes the command fail. Silence beside a shared storage that hangs would pass for success.
+        let conf =
+            tokio::time::timeout(STEP_BOUND, self.host.text_if_there(&file, CONF_BYTES_MAX)).await;
+        let conf = conf.unwrap_or_else(|late| Err(late.into())).map_err(with_reason)?;
         if !on && deletes_others(&conf, volume) {
             let without = without_export(&conf, volume);
             let (mode, _) =

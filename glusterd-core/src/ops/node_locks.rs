@@ -8,11 +8,12 @@
 use super::node::LocalNode;
 use super::request::ClearLocks;
 use crate::host::{Command, Host};
-use crate::model::{Refusal, Volume};
+use crate::model::{Refusal, Volume, errno};
 use crate::volgen::{Spec, Wire, file_name};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::oneshot;
 
 pub(super) const GLUSTERFS: &str = "/usr/sbin/glusterfs";
 /// The client ends when it is connected, or has given up.
@@ -20,6 +21,8 @@ pub(super) const MOUNT_BOUND: Duration = Duration::from_secs(45);
 /// Past this the mount is torn away under the call.
 const CLEAR_BOUND: Duration = Duration::from_secs(30);
 const UNMOUNT_BOUND: Duration = Duration::from_secs(10);
+
+const BROKEN_OFF: &str = "Clearing locks was broken off";
 
 const NO_SELF_HEAL: [&str; 3] = [
     "*replicate*.data-self-heal=off",
@@ -44,10 +47,11 @@ impl LocalNode {
         // In a task of its own: whoever gives up on the response must not leave a mount behind.
         let (host, prefix) = (self.host.clone(), format!("/tmp/{}.", volume.name));
         let (path, attribute) = (path.clone(), attribute(lock_type, kind, opts));
+        let (has_caller, _caller) = oneshot::channel();
         let work = tokio::spawn(async move {
-            clear(&host, command, &prefix, &path, &attribute).await.map_err(Refusal::staged)
+            clear(&host, command, &prefix, (&path, &attribute), has_caller).await
         });
-        work.await.unwrap_or_else(|_| Err(Refusal::staged("Clearing locks was broken off")))
+        work.await.unwrap_or_else(|_| Err(Refusal::staged(BROKEN_OFF)))
     }
 
     /// The client without its mount point; `None` if a local brick has no port.
@@ -71,24 +75,26 @@ impl LocalNode {
     }
 }
 
+/// `has_caller` is closed once the command has failed. Nothing is cleared then, since the locks may have other holders by now.
 async fn clear(
     host: &Arc<dyn Host>,
     client: Command,
     prefix: &str,
-    path: &str,
-    attribute: &str,
-) -> Result<String, String> {
+    (path, attribute): (&str, &str),
+    has_caller: oneshot::Sender<()>,
+) -> Result<String, Refusal> {
     let made = make_mount_folder(host, prefix).await;
     let mount = made.map_err(|error| {
         tracing::warn!(%error, prefix, "no folder for a mount");
-        "Creating mount directory for clear-locks failed.".to_owned()
+        Refusal::staged("Creating mount directory for clear-locks failed.")
     })?;
     let mounted = host.run(&client.arg(&mount), MOUNT_BOUND).await;
     let cleared = match mounted {
+        _ if has_caller.is_closed() => Err(Refusal::staged(BROKEN_OFF)),
         Ok(exit) if exit.is_success() => read_attribute(host, &mount, path, attribute).await,
         outcome => {
             tracing::warn!(?outcome, "the client that clears locks did not mount");
-            Err("Failed to mount clear-locks maintenance client.".to_owned())
+            Err(Refusal::staged("Failed to mount clear-locks maintenance client."))
         }
     };
     unmount(host, &mount).await;
@@ -100,11 +106,13 @@ async fn read_attribute(
     mount: &str,
     path: &str,
     attribute: &str,
-) -> Result<String, String> {
+) -> Result<String, Refusal> {
     let path = format!("{mount}/{path}");
-    let failed = |reason: &str| format!("clear-locks getxattr command failed. Reason: {reason}");
+    let failed = |reason: &str| {
+        Refusal::staged(format!("clear-locks getxattr command failed. Reason: {reason}"))
+    };
     match tokio::time::timeout(CLEAR_BOUND, host.xattr(&path, attribute)).await {
-        Err(_) => Err(failed("Connection timed out")),
+        Err(_) => Err(failed("Connection timed out").with_errno(errno::OUTCOME_UNKNOWN)),
         Ok(Err(error)) => Err(failed(&crate::host::reason(&error))),
         Ok(Ok(bytes)) => {
             let text = bytes.split(|byte| *byte == 0).next().unwrap_or_default();

@@ -13,7 +13,7 @@ use super::node_locks::{GLUSTERFS, MOUNT_BOUND, make_mount_folder, remove_mount_
 use super::quota::{QuotaStep, QuotaUsage, limit_attribute};
 use super::quota_usage::read_all;
 use crate::host::{Command, Host, ProcessRef, Signal, in_own_task, reason};
-use crate::model::{Refusal, Volume, VolumeName, server_port};
+use crate::model::{Refusal, Volume, VolumeName, errno, server_port};
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
@@ -25,6 +25,7 @@ const CALL_BOUND: Duration = Duration::from_secs(60);
 const LIST_BOUND: Duration = Duration::from_secs(600);
 /// The next list waits so long for one that is being read: a CLI that was killed never unmounts.
 const LIST_TURN: Duration = Duration::from_secs(5);
+const NO_ANSWER: &str = "The volume did not answer in time";
 /// Begins the names of hidden folders.
 const HIDDEN: &str = "quota-mount.";
 
@@ -143,8 +144,7 @@ impl LocalNode {
             }
             end_mount(&host, &dir).await;
             drop(turn);
-            read.unwrap_or_else(|_| Err("The volume did not answer in time".into()))
-                .map_err(Refusal::staged)
+            read.unwrap_or_else(|_| Err(NO_ANSWER.into())).map_err(Refusal::staged)
         })
         .await
     }
@@ -165,9 +165,8 @@ impl LocalNode {
                 kill_client(&host, &dir).await;
             }
             end_mount(&host, &dir).await;
-            changed
-                .unwrap_or_else(|| Err("The volume did not answer in time".into()))
-                .map_err(Refusal::staged)
+            let late = || Refusal::staged(NO_ANSWER).with_errno(errno::OUTCOME_UNKNOWN);
+            changed.ok_or_else(late)?.map_err(Refusal::staged)
         })
         .await
     }

@@ -1,9 +1,16 @@
 //! Changes whose request or answer is lost: the command says what really became of them.
 
+use crate::growing::START;
 use crate::matrix::{Case, POOL_SET, Summary, cases, undisturbed};
+use crate::members::{create, done, formed, simple};
 use crate::mortal::Fuse;
+use crate::pool::Pool;
 use crate::world::{CLIENT, World};
 use coord_api::mem::TxnFault;
+use glusterd_core::cli::ROWS;
+use glusterd_core::host::fake::Faults;
+use glusterd_core::rpc::Dict;
+use std::time::Duration;
 
 fn check(case: &Case, states: &(Summary, Summary), faults: &[TxnFault], succeeds: bool) {
     let (before, after) = states;
@@ -54,4 +61,33 @@ fn the_fate_of_a_change_is_found_out() {
             });
         }
     });
+}
+
+const CLEAR_LOCKS: u32 = 34;
+
+/// Runs a command on the first node, and gives up on it soon, as its time-out does.
+fn give_up_on(pool: &Pool, procedure: u32, pairs: &[(&str, &str)]) {
+    let mut request: Dict = pairs.iter().copied().collect();
+    let row = ROWS.iter().find(|it| it.procedure == procedure).unwrap();
+    let command = (row.parse)(&request).unwrap();
+    let run = pool.parts(0).engine.run(&*command, &mut request);
+    pool.wait(async { tokio::time::timeout(Duration::from_secs(2), run).await }).unwrap_err();
+}
+
+/// By then the file's lock may have another holder.
+#[test]
+fn locks_are_not_cleared_after_the_command_has_failed() {
+    let pool = formed(3, 270);
+    done(create(&pool, 0, "v"));
+    done(simple(&pool, 0, START, "v"));
+    let machine = &pool.nodes[0].machine;
+    machine.set_faults(Faults { hung_folder: Some("/tmp/v."), ..Faults::default() });
+    machine.hold(true);
+    let pairs = [("volname", "v"), ("path", "/f"), ("kind", "granted"), ("type", "posix")];
+    give_up_on(&pool, CLEAR_LOCKS, &pairs);
+    machine.hold(false);
+    pool.until("its mount is used or ended", |_| {
+        machine.hung_calls() > 0 || machine.launched().iter().any(|it| it.program == "/bin/umount")
+    });
+    assert_eq!(machine.hung_calls(), 0);
 }
