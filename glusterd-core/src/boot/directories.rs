@@ -104,6 +104,7 @@ fn claim(folder: &Path) -> io::Result<()> {
         let step = match fs::symlink_metadata(folder) {
             Ok(found) if found.uid() == 0 && !found.is_symlink() => return Ok(()),
             Ok(_) => rename_aside(folder),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Err(_) => DirBuilder::new().mode(0o755).create(folder),
         };
         // Somebody has made or removed his entry since the look.

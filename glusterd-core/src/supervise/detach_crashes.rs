@@ -22,6 +22,8 @@ use tokio::time::Instant;
 
 /// A crash within this time after a stop counts as its consequence. It includes the writing of a core file.
 const CRASH_TIME: Duration = Duration::from_secs(60);
+/// Longest wait for the start of the bitrot daemon. That queues behind other services, and the time of a suspended brick runs meanwhile.
+const RESUME_TIME: Duration = Duration::from_secs(5);
 
 const BITROT_DAEMON: ServiceInstance<'static> = ServiceInstance { kind: &BITD, volume: None };
 
@@ -29,7 +31,6 @@ impl Supervisor {
     /// To be called before a brick is asked to leave a process that goes on. `volume` is the brick's, where that is known.
     /// The bitrot daemon stays down until the result is dropped. Afterwards [`Supervisor::converge`] or
     /// [`Supervisor::resume_bitrot_daemon`] has to start it again.
-    #[must_use]
     pub(super) async fn prepare_detach(
         &self,
         view: &View,
@@ -93,12 +94,15 @@ impl Supervisor {
     }
 
     /// Starts the bitrot daemon if [`Supervisor::prepare_detach`] has ended it, or has kept it from being brought in line. Failures are logged.
+    /// After five seconds that goes on in the background.
     pub(super) async fn resume_bitrot_daemon(self: &Arc<Supervisor>, view: Arc<View>) {
         let view = self.serving.newest().unwrap_or(view);
         let is_stopped =
             self.service_record(BITROT_DAEMON).is_some_and(|it| it.state == State::Stopped);
         if is_stopped && !wanted(&view, BITROT_DAEMON).is_empty() || self.bitrot_pause.is_owed() {
-            self.serve(view).await;
+            let supervisor = self.clone();
+            let served = tokio::spawn(async move { supervisor.serve(view).await });
+            let _goes_on = tokio::time::timeout(RESUME_TIME, served).await;
         }
     }
 

@@ -6,11 +6,7 @@ use crate::host::in_own_task;
 use crate::model::{CONFIRMATION_TIME, VolumeName};
 use crate::store::View;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
-
-/// Longest wait for the bitrot daemon's start. That queues behind other services, and a suspended brick's time runs meanwhile.
-const RESUME_TIME: Duration = Duration::from_secs(5);
 
 impl Supervisor {
     /// Stops one brick of a started volume; it stays down until its epoch grows, or the daemon is
@@ -48,9 +44,7 @@ impl Supervisor {
                 });
             }
             drop(turn);
-            let resumed =
-                tokio::spawn(async move { supervisor.resume_bitrot_daemon(Arc::new(view)).await });
-            let _goes_on = tokio::time::timeout(RESUME_TIME, resumed).await;
+            supervisor.resume_bitrot_daemon(Arc::new(view)).await;
             stopped
         })
         .await
