@@ -253,6 +253,7 @@ impl Supervisor {
                 "The brick {} of {} is not there, and may lie on the file system that is to go. Mount it, or replace it",
                 brick.path, volume.name
             )),
+            // A disk that gives other errors is mounted, so the mount table tells where the brick lies.
             _ => Ok(()),
         }
     }

@@ -9,8 +9,13 @@ use super::supervisor::Supervisor;
 use crate::model::Volume;
 use crate::store::View;
 use serde::{Deserialize, Serialize};
+use std::io::ErrorKind;
+use std::time::Duration;
+use tokio::time::sleep;
 
 const FILE_BYTES_MAX: u64 = 64 << 10;
+/// Between looks at whether a working directory that hangs answers again.
+const READ_PAUSE: Duration = Duration::from_secs(1);
 /// What stands where nothing is known.
 const NONE: &str = "N/A";
 const FAULTY: &str = "Faulty";
@@ -112,11 +117,19 @@ impl Supervisor {
         (record.running().is_some(), record.trouble.map(|trouble| trouble.words().to_owned()))
     }
 
+    /// Waits for as long as the working directory hangs. An empty report would be neither active nor faulty, which GlusterFS's scheduler
+    /// takes for a complete checkpoint.
     pub(super) async fn worker_report(&self, local: LocalSession<'_>, brick: &str) -> WorkerReport {
         let folder = local.folder(self.host.dirs());
         let path = format!("{folder}/brick_{}.status", quoted_path(brick));
-        let text = self.disk_reads.own_file(&self.host, &path, FILE_BYTES_MAX, DISK_TIMEOUT).await;
-        serde_json::from_slice(&text.unwrap_or_default()).unwrap_or_default()
+        loop {
+            match self.disk_reads.own_file(&self.host, &path, FILE_BYTES_MAX, DISK_TIMEOUT).await {
+                Err(error) if error.kind() == ErrorKind::TimedOut => sleep(READ_PAUSE).await,
+                text => {
+                    return serde_json::from_slice(&text.unwrap_or_default()).unwrap_or_default();
+                }
+            }
+        }
     }
 }
 

@@ -286,7 +286,7 @@ async fn polls_of_the_status_leave_one_read_at_a_working_directory_that_hangs() 
     let view = sample::view(vec![node.volume.clone()]);
     for _ in 0..3 {
         let poll = node.supervisor.workers(&view, &node.volume);
-        let _answered_or_not = tokio::time::timeout(std::time::Duration::from_secs(20), poll).await;
+        tokio::time::timeout(std::time::Duration::from_secs(20), poll).await.unwrap_err();
     }
     assert_eq!(node.host.hung_calls(), 1);
 }

@@ -268,7 +268,7 @@ fn a_user_gets_no_file_of_roots_by_a_bricks_statistics() {
             assert!(machine.sh(&link).err.contains("Permission denied"), "{folder}");
         }
     };
-    // As stock's daemon has left it. Renaming so many entries one by one would outlast the second that a change waits.
+    // As stock's daemon has left it. None of a user's entries may be left there, however many he has made.
     let fill = "mkdir -m 777 /var/lib/glusterd/stats && cd /var/lib/glusterd/stats && seq 20000 | su nobody -s /bin/sh -c 'xargs touch'";
     must(&machine, fill);
     machine.must("volume set v diagnostics.stats-dump-interval 1");
