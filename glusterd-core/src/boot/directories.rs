@@ -9,14 +9,10 @@ use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt,
 use std::path::{Path, PathBuf};
 
 use super::settings::Settings;
-use crate::host::{
-    HOOK_EVENTS, limit_new_entries, make_folder_of_root, past_mounts_of_users, rename_aside,
-};
+use crate::host::{HOOK_EVENTS, claim_folder, limit_new_entries, make_folder_of_root};
 
 /// Of a folder with many users: each removes and renames what is his own.
 const STICKY: u32 = 0o1000;
-/// Tries at making a folder whose name a user takes each time.
-const CLAIMS_MAX: usize = 1000;
 
 /// Below the log directory.
 const LOGS: &[&str] = &["", "bricks", "geo-replication", "geo-replication-secondaries/mbr"];
@@ -36,7 +32,8 @@ const WORK: &[&str] = &[
     "glusterfind/.keys",
 ];
 /// Below the run directory.
-const RUN: &[&str] = &["", "vols", "bitd", "scrub", "quotad", "shd", "tmp", "multiplexed"];
+const RUN: &[&str] =
+    &["", "vols", "bitd", "scrub", "quotad", "shd", "tmp", "multiplexed", "services"];
 /// Fixed paths, whatever the settings say (processes.md 18, trap 1 of stock).
 const FIXED: &[&str] = &["/var/run/gluster", "/var/lib/glusterd/ss_brick"];
 /// Where snapshots are mounted; the first two are the same folder, unless `/var/run` is one of its own.
@@ -93,28 +90,8 @@ fn guard(path: &Path) -> io::Result<()> {
     }
     let names = RUN.iter().chain(&["snaps", "btrfs"]).filter(|name| !name.is_empty());
     // What a user has done to one name must not leave the others to him.
-    let claims =
-        names.map(|name| path.join(name)).map(|it| past_mounts_of_users(&it, || claim(&it)));
+    let claims = names.map(|name| claim_folder(&path.join(name)));
     Vec::from_iter(claims).into_iter().collect()
-}
-
-/// Makes a folder of root's in a sticky one. A name that is only looked at, and found missing, can be taken before root makes it.
-fn claim(folder: &Path) -> io::Result<()> {
-    for _ in 0..CLAIMS_MAX {
-        let step = match fs::symlink_metadata(folder) {
-            Ok(found) if found.uid() == 0 && !found.is_symlink() => return Ok(()),
-            Ok(_) => rename_aside(folder),
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            Err(_) => DirBuilder::new().mode(0o755).create(folder),
-        };
-        // Somebody has made or removed his entry since the look.
-        if let Err(error) = step
-            && !matches!(error.kind(), io::ErrorKind::AlreadyExists | io::ErrorKind::NotFound)
-        {
-            return Err(error);
-        }
-    }
-    Err(io::Error::other(format!("somebody makes {} again and again", folder.display())))
 }
 
 /// A brick that runs has the umask 0 when it makes the socket of its changelog, and whoever calls there can keep it from telling

@@ -17,6 +17,8 @@ const RENAMED: &str = "not-roots.";
 const KEPT_NAME_BYTES_MAX: usize = 200;
 /// Twice as many as `fusermount` lets users have by default.
 const USER_MOUNTS_MAX: usize = 2000;
+/// Tries at making a folder whose name a user takes each time.
+const CLAIMS_MAX: usize = 1000;
 /// The bits of a mode that let the group and all others write.
 const OPEN: u32 = 0o022;
 /// The sticky bit, which has no effect on a folder that is closed. There it says that entries of others may be left.
@@ -37,12 +39,41 @@ pub fn make_folder_of_root(path: &Path) -> io::Result<()> {
     past_mounts_of_users(path, || close(path))
 }
 
+/// Makes a folder of root's in a sticky one. A name that is only looked at, and found missing, can be taken before root makes it.
+///
+/// # Errors
+/// It cannot be made, or what somebody else has put there cannot be renamed.
+pub fn claim_folder(folder: &Path) -> io::Result<()> {
+    past_mounts_of_users(folder, || claim(folder))
+}
+
+fn claim(folder: &Path) -> io::Result<()> {
+    for _ in 0..CLAIMS_MAX {
+        let step = match std::fs::symlink_metadata(folder) {
+            Ok(found) if found.uid() == 0 && !found.is_symlink() => return Ok(()),
+            Ok(_) => rename_aside(folder),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            Err(_) => DirBuilder::new().mode(0o755).create(folder),
+        };
+        // Somebody has made or removed his entry since the look.
+        if let Err(error) = step
+            && !matches!(error.kind(), io::ErrorKind::AlreadyExists | io::ErrorKind::NotFound)
+        {
+            return Err(error);
+        }
+    }
+    Err(io::Error::other(format!("somebody makes {} again and again", folder.display())))
+}
+
 /// Does `work` on `path`, and again while it fails for a file system that a user has mounted there. Whoever may write to a folder can do
 /// that with FUSE. Root is then refused even a look at the path, and would trust the folder below once he has unmounted it.
 ///
 /// # Errors
 /// The last one of `work`.
-pub fn past_mounts_of_users(path: &Path, work: impl Fn() -> io::Result<()>) -> io::Result<()> {
+pub(super) fn past_mounts_of_users(
+    path: &Path,
+    work: impl Fn() -> io::Result<()>,
+) -> io::Result<()> {
     let is_hidden =
         || std::fs::symlink_metadata(path).is_err_and(|it| it.raw_os_error() == Some(EACCES));
     for _ in 0..USER_MOUNTS_MAX {
@@ -132,7 +163,7 @@ fn rename_if_of_others(entry: &std::fs::DirEntry) -> io::Result<()> {
 ///
 /// # Errors
 /// Those of the renaming.
-pub fn rename_aside(entry: &Path) -> io::Result<()> {
+pub(super) fn rename_aside(entry: &Path) -> io::Result<()> {
     let aside = aside_of(entry);
     std::fs::rename(entry, &aside).map(|()| log_renamed(entry, &aside))
 }

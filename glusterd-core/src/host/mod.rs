@@ -64,7 +64,7 @@ pub use files::is_roots_alone;
 pub use filters::VolfileFilters;
 #[cfg(test)]
 pub use folders_of_root::tests::with_mounts_of_a_user;
-pub use folders_of_root::{make_folder_of_root, past_mounts_of_users, rename_aside, renamed_entry};
+pub use folders_of_root::{claim_folder, make_folder_of_root, renamed_entry};
 pub use former_files::{
     BRICK_ID_BYTES_MAX, BRICK_ID_FILE, FILES_ARE_CURRENT, FormerContents, NotedBrick,
 };
