@@ -19,6 +19,17 @@ use uuid::Uuid;
 /// It finishes the file it moves before it ends.
 const STOP_BOUND: Duration = Duration::from_secs(10);
 
+/// What a process says when it is asked to stop. Facts: dht-rebalance.c:4685 (v10.3), 4658 (v11.1).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum StopAnswer {
+    /// After the files that it moves.
+    Stops,
+    /// Its answer has no status. It waits for bricks, forgets the call, and would begin when they are there; or it is exiting.
+    NotBegun,
+    /// It is about to end, or hangs.
+    Silent,
+}
+
 impl Supervisor {
     pub(super) async fn converge_rebalance(
         self: &Arc<Supervisor>,
@@ -151,7 +162,7 @@ impl Supervisor {
         self.running_of(&pid_file, dirs.rebalance_socket(name, view.me)).await
     }
 
-    /// Asked to stop between two files, and left alone then.
+    /// Asked to stop between two files, and left alone if it does.
     async fn ask_rebalance_to_stop(
         self: &Arc<Supervisor>,
         view: &View,
@@ -176,10 +187,15 @@ impl Supervisor {
         }
         self.watch(running.clone());
         match self.call_to_stop(&running, &volume.name).await {
-            true => Ok(()),
-            // It does not listen: it is about to end, or hangs.
-            false if self.host.exited(&running.reference(), Some(STOP_BOUND)).await => Ok(()),
-            false => self.end_process(&running.reference()).await,
+            StopAnswer::Stops => Ok(()),
+            StopAnswer::Silent
+                if self.host.exited(&running.reference(), Some(STOP_BOUND)).await =>
+            {
+                Ok(())
+            }
+            StopAnswer::Silent | StopAnswer::NotBegun => {
+                self.end_process(&running.reference()).await
+            }
         }
     }
 
@@ -190,12 +206,16 @@ impl Supervisor {
         }
     }
 
-    async fn call_to_stop(&self, running: &Running, name: &VolumeName) -> bool {
+    async fn call_to_stop(&self, running: &Running, name: &VolumeName) -> StopAnswer {
         let mut input = Dict::new();
         input.set_int("rebalance-command", COMMAND_STOP);
         let dht = format!("{name}-dht");
         let call = ProcessCall::new(BrickProc::XLATOR_DEFRAG, &dht, input, STOP_BOUND);
-        self.process_client.call(&running.socket, call).await.is_ok()
+        match self.process_client.call(&running.socket, call).await {
+            Ok(answer) if answer.output.int::<i32>("status").is_some() => StopAnswer::Stops,
+            Ok(_) => StopAnswer::NotBegun,
+            Err(_) => StopAnswer::Silent,
+        }
     }
 
     /// Asked to end first: it stops between two files.
@@ -213,7 +233,7 @@ impl Supervisor {
             None => self.running_rebalance(view, name).await,
         };
         let Some(running) = running else { return Ok(()) };
-        let told = self.call_to_stop(&running, name).await;
+        let told = self.call_to_stop(&running, name).await == StopAnswer::Stops;
         if !(told && self.host.exited(&running.reference(), Some(STOP_BOUND)).await) {
             self.end_process(&running.reference()).await?;
         }

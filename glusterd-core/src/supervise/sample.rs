@@ -134,6 +134,10 @@ impl ProcessClient for FakeProcessClient {
             let text = format!("{}\n", process.pid);
             self.host.write(pid_file, text.as_bytes()).await.unwrap();
         }
-        Ok(BrickAnswer { op_ret, op_errno: 0, op_errstr: String::new(), output: Dict::new() })
+        let mut output = Dict::new();
+        if op_ret == 0 && call.procedure == BrickProc::XLATOR_DEFRAG {
+            output.set_int("status", crate::model::DefragStatus::Stopped.code());
+        }
+        Ok(BrickAnswer { op_ret, op_errno: 0, op_errstr: String::new(), output })
     }
 }

@@ -243,15 +243,12 @@ impl TaskTracker {
         for (name, last) in &mut self.reports {
             let has_task =
                 |it: &&Arc<Volume>| it.task.as_ref().is_some_and(|it| it.id == last.task);
-            let volume = view.volumes.get(name).filter(has_task);
-            last.missed_folders &= volume.is_some_and(|it| it.is_moving());
+            let volume = view.volumes.get(name).filter(has_task).filter(|it| it.is_moving());
+            last.missed_folders &= volume.is_some();
             let is_due = last.judge_at.take_if(|at| *at <= Instant::now()).is_some();
             let Some(volume) = volume.filter(|_| is_due) else { continue };
-            if volume.is_moving() {
-                last.judge_folders(&self.supervisor, volume).await;
-            }
-            // A process does not heed a stop that comes before it has reached its bricks.
-            if !volume.is_moving() || last.missed_folders && last.repeats < REPEATS_MAX {
+            last.judge_folders(&self.supervisor, volume).await;
+            if last.missed_folders && last.repeats < REPEATS_MAX {
                 self.supervisor.interrupt_rebalance(view, name).await;
             }
         }

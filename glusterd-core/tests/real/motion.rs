@@ -366,6 +366,25 @@ fn a_process_that_passes_over_folders_does_not_run_to_its_end() {
     field.must(1, "volume remove-brick v node2:/srv/b/v commit");
 }
 
+/// Such a process answers the call to stop, and begins all the same when its last set has answered.
+#[test]
+fn a_process_that_waits_for_a_brick_moves_no_file_after_its_stop() {
+    let sandbox = filled("volume create v node1:/srv/b/{a,b} force");
+    let brick = "$(cat /run/gluster/vols/v/node1-srv-b-b.pid)";
+    sandbox.intercept("/usr/sbin/glusterfsd", "rebalance/v", &format!("kill -STOP {brick}"));
+    let before = left_in(&sandbox, "/srv/b/b");
+    sandbox.must("volume remove-brick v node1:/srv/b/b start");
+    sandbox.until("the process has reached the other brick", SETTLE, |it| {
+        it.sh("grep -q 'v-client-0: Connected' /var/log/glusterfs/v-rebalance.log").exit == 0
+    });
+    sandbox.must("volume remove-brick v node1:/srv/b/b stop");
+    must(&sandbox, &format!("kill -CONT {brick}"));
+    sandbox.until("it has ended", SETTLE, |it| it.sh("pgrep -f 'rebalance/[v]'").exit != 0);
+    let log = sandbox.sh("cat /var/log/glusterfs/v-rebalance.log").out;
+    assert_eq!(left_in(&sandbox, "/srv/b/b"), before, "{log}");
+    assert!(!log.contains("gf_defrag_start_crawl"), "{log}");
+}
+
 #[test]
 fn no_files_are_moved_while_a_machine_of_the_first_set_is_silent() {
     let field = Field::pool(Plan::of(Backend::Local, 3), 3);
