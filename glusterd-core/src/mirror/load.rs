@@ -134,7 +134,8 @@ impl Mirror {
                 Some((volume, _)) if self.is_copy(&note, &volume) => {}
                 Some((mut volume, mut state)) => {
                     let mut changed = self.load_sessions(&mut volume, me, &mut report);
-                    changed.quota = note.has_other_quota(&volume);
+                    changed.quota =
+                        note.has_other_quota(&volume, || self.was_served_in_place(&volume));
                     state.digest ^= changed.digest(&volume);
                     beside.insert(name.clone(), changed);
                     if note.is_state_before(&name, &state) && self.was_served_by_stock(&volume) {

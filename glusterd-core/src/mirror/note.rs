@@ -195,12 +195,14 @@ impl Note {
     }
 
     /// Whether others have changed its limits. Removing all of them leaves a version; a list without one was lost.
-    pub fn has_other_quota(&self, volume: &Volume) -> bool {
+    /// The list before the last one is this daemon's, left by a crash, unless stock's daemon has run since (`is_by_stock`).
+    pub fn has_other_quota(&self, volume: &Volume, is_by_stock: impl Fn() -> bool) -> bool {
         if volume.options.is_on("features.quota") && volume.quota == QuotaList::default() {
             return false;
         }
         let now = beside_info::digest(&quota_text(volume));
-        self.quotas.get(&volume.name).is_some_and(|(last, before)| now != *last && now != *before)
+        let noted = self.quotas.get(&volume.name);
+        noted.is_some_and(|(last, before)| now != *last && (now != *before || is_by_stock()))
     }
 
     fn changed_snapshots(&self, found: &Found) -> Vec<ChangedSnapshot> {
@@ -425,16 +427,20 @@ mod tests {
             volume
         };
         let mut note = noted();
-        assert!(!Note::default().has_other_quota(&limited(&[1])), "a former build");
+        assert!(!Note::default().has_other_quota(&limited(&[1]), || true), "a former build");
         note.expect_volume(&limited(&[1, 2]), 1);
         note.expect_volume(&limited(&[1, 2, 3]), 1);
         assert_eq!(Note::parse(&note.text()), note);
         for (gfids, is_other) in
             [(&[2, 1][..], false), (&[3, 2, 1], false), (&[1], true), (&[], true)]
         {
-            assert_eq!(note.has_other_quota(&limited(gfids)), is_other, "{gfids:?}");
+            assert_eq!(note.has_other_quota(&limited(gfids), || false), is_other, "{gfids:?}");
         }
-        assert!(!note.has_other_quota(&Volume { quota: QuotaList::default(), ..limited(&[]) }));
+        assert!(note.has_other_quota(&limited(&[2, 1]), || true));
+        assert!(!note.has_other_quota(&limited(&[3, 2, 1]), || true));
+        assert!(
+            !note.has_other_quota(&Volume { quota: QuotaList::default(), ..limited(&[]) }, || true)
+        );
     }
 
     #[test]

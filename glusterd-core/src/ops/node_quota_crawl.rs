@@ -52,15 +52,16 @@ missed=$({ /usr/bin/find . -exec "$@" {} ';' >/dev/null; [ $? -le 1 ] || echo is
 /// Whether the bricks have to count the files that they had `before`.
 fn begins_count(before: &Volume, now: &Volume) -> bool {
     let is_new = |key| now.options.is_on(key) && !before.options.is_on(key);
-    // The bricks of a snapshot bring their counts with them.
-    let is_restored = now.restored_from_snap != before.restored_from_snap
-        && now.quota_version <= before.quota_version;
-    now.id == before.id
-        && !is_restored
-        && now.options.is_on("features.quota")
-        && (now.quota_version != before.quota_version
-            || is_new("features.quota")
-            || is_new("features.inode-quota"))
+    let is_enabled = match now.restored_from_snap != before.restored_from_snap {
+        // The bricks of a snapshot bring their counts with them. A node that was down, or has missed a start too, may have missed an `enable`.
+        true => now.quota_version > before.quota_version || now.start_epoch != before.start_epoch,
+        false => {
+            now.quota_version != before.quota_version
+                || is_new("features.quota")
+                || is_new("features.inode-quota")
+        }
+    };
+    now.id == before.id && now.options.is_on("features.quota") && is_enabled
 }
 
 /// Counts files wherever quota is enabled, also if this node was away then, and takes up the counts that an earlier run has left.
@@ -375,6 +376,18 @@ async fn crawl_brick(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A node that was off sees all commands as one change, after which the version of quota may be the one that it knows.
+    #[test]
+    fn files_are_counted_if_quota_may_have_been_enabled_since_a_restore() {
+        let mut before = crate::supervise::sample::volume("v", &["/b"]);
+        before.options.set("features.quota", "on");
+        let restored = Volume { restored_from_snap: uuid::Uuid::from_u128(5), ..before.clone() };
+        assert!(!begins_count(&before, &restored), "the snapshot has its counts");
+        let started = Volume { start_epoch: before.start_epoch + 1, ..restored.clone() };
+        assert!(!begins_count(&restored, &started));
+        assert!(begins_count(&before, &started));
+    }
 
     #[test]
     fn a_crawls_pid_file_ends_no_other_process() {

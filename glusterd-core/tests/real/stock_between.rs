@@ -90,6 +90,27 @@ fn one_node_keeps_what_stock_has_changed() {
     }
 }
 
+/// The list is then the one that this daemon has written before its last one, as after a crash in the middle of a change.
+#[test]
+fn a_limit_that_stock_has_set_again_is_listed() {
+    let node = Sandbox::started(Kind::Ours);
+    node.must("volume create a node1:/srv/b/a force");
+    node.must("volume start a");
+    assert_eq!(node.sh("mount -t glusterfs node1:/a /mnt/m && mkdir /mnt/m/d").exit, 0);
+    for command in ["enable", "limit-usage / 1GB", "limit-usage /d 10MB", "remove /d"] {
+        node.must(&format!("volume quota a {command}"));
+    }
+    node.end("TERM");
+    assert_eq!(node.sh(STOCK).exit, 0);
+    node.until("stock's own mount has found the brick", SETTLE, |node| {
+        node.gluster("volume quota a limit-usage /d 10MB").exit == 0
+    });
+    node.end("TERM");
+    node.start();
+    let limits = node.must("volume quota a list");
+    assert!(limits.contains("\n/d "), "{limits}");
+}
+
 /// The same brick path on each node, and a client that writes all the time.
 #[test]
 fn a_pool_keeps_what_stock_has_changed() {
