@@ -2,6 +2,7 @@
 //!
 //! Decided in `options`. Facts: glusterd-handler.c:2020; glusterd-hooks.c:215 (v10.3).
 
+use super::absent_daemons::names_of_away;
 use super::common::{self, CommandArgs};
 use super::exports::{EXPORT_STAYS, change_exports, ended_exports};
 use super::graphs::VolumeGraphs;
@@ -61,7 +62,7 @@ impl Operation for ResetVolume {
             refuse_deafness(cx.view.options(), volume, named.as_slice())?;
             for after in &mut reset.change.volumes {
                 keep_hearing(volume, after);
-                end_kept_values(volume, after);
+                end_kept_values(volume, after, names_of_away(cx).next().is_some());
             }
         }
         common::put_id(cx.view, &self.volume, reply);
@@ -85,5 +86,33 @@ impl Operation for ResetVolume {
             fatal: Some(EXPORT_STAYS),
             ..commit(cx, reset.change)
         }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ops::NodeResponse;
+    use crate::ops::scripted::ScriptedNodes;
+    use crate::store::Edit;
+    use crate::supervise::sample;
+
+    /// Its bricks would never see that value, and go on deleting the files of the former folder for good.
+    #[test]
+    fn a_value_without_effect_stays_while_a_member_is_away() {
+        const KEY: &str = "features.trash-eliminate-path";
+        let is_removed = |is_away: bool| {
+            let mut volume = sample::volume("v", &["/b/v"]);
+            volume.options.set(KEY, "/.trashcan");
+            let mut view = sample::with_other(sample::view(vec![volume]));
+            view.alive.retain(|it| *it != sample::OTHER);
+            view.alive.extend((!is_away).then_some(sample::OTHER));
+            let reset = ResetVolume::parse(&[("volname", "v"), ("key", KEY)].into_iter().collect());
+            let nodes = ScriptedNodes::new(|_, _| NodeResponse::Done);
+            let commit = nodes.run(&reset.unwrap(), &view, &mut Dict::new()).unwrap().unwrap();
+            let lacks = |it: &Edit| matches!(it, Edit::PutVolume(it) if !it.options.contains(KEY));
+            commit.edits.iter().any(lacks)
+        };
+        assert_eq!([false, true].map(is_removed), [true, false]);
     }
 }

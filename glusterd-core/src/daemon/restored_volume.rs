@@ -57,10 +57,14 @@ impl RestoredVolumes {
                 || is_needed_by_files(known, key)
                 || may_crash(known, saved, key)
         };
-        let (options, found) =
+        let (options, mut found) =
             merged_options(known.name.as_str(), &known.options, &saved.options, stays);
         volume.options = options;
-        end_kept_values(known, &mut volume);
+        // Nothing says here which members have heard of a reset.
+        end_kept_values(known, &mut volume, true);
+        for it in &mut found {
+            it.stays |= volume.options.value(&it.key) == it.before.as_deref();
+        }
         self.options.extend(found);
         // Limits and sessions change without a new version, so the node may have missed what the backup has.
         if known.version == saved.version {

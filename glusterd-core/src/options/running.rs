@@ -18,11 +18,12 @@ const KEPT_WHEN_ABSENT: [(&str, &str); 3] = [
     ("features.trash-eliminate-path", "/.trashcan"),
 ];
 
-/// Gives such options that a reset takes away the value without effect; mounts outlive a stop of their volume. A second reset removes it.
-pub fn end_kept_values(before: &Volume, after: &mut Volume) {
+/// Gives such options that a reset takes away the value without effect; mounts outlive a stop of their volume. A second reset removes it,
+/// unless a member `is_away`, whose processes may not have got it.
+pub fn end_kept_values(before: &Volume, after: &mut Volume, is_away: bool) {
     for (key, without_effect) in KEPT_WHEN_ABSENT {
-        let had_effect = before.options.value(key).is_some_and(|it| it != without_effect);
-        if !after.is_new() && had_effect && !after.options.contains(key) {
+        let is_needed = before.options.value(key).is_some_and(|it| is_away || it != without_effect);
+        if !after.is_new() && is_needed && !after.options.contains(key) {
             after.options.set(key, without_effect);
         }
     }
