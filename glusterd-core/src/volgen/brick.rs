@@ -8,7 +8,7 @@
 
 use super::VolgenError;
 use super::debug;
-use super::engine::{Build, plain, server_specials, set_login, set_ssl};
+use super::engine::{Build, plain, server_specials, set_login, set_ssl, write};
 use super::graph::Graph;
 use crate::model::{Brick, Kind, Release};
 use crate::options::TranslatorNode;
@@ -144,6 +144,12 @@ pub(super) fn graph(build: &Build<'_>, index: usize) -> Result<Graph, VolgenErro
     build.flag("geo-replication.indexing")?;
     server_specials(&mut graph, build, &brick.path);
     plain(&mut graph, build);
+    if build.stored_on("features.quota")?
+        && build.options.flag("storage.build-pgfid") == Some(false)
+    {
+        // That `off` has just been written there, as it is in stock. Quota would not find the limits above a file.
+        write(&mut graph, build, "storage/posix", "update-link-count-parent", "on");
+    }
     Ok(graph)
 }
 

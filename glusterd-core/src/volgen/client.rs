@@ -24,10 +24,7 @@ pub(super) fn graph(mut build: Build<'_>, variant: Variant) -> Result<Graph, Vol
     features(&mut graph, &build, variant)?;
     rewrite_root_squash(&mut build)?;
     rewrite_send_gids(&mut build);
-    let asks_all_sets = build.volume.is_moving() && build.volume.suspends_lookup_optimize();
-    if asks_all_sets {
-        build.options.set("cluster.lookup-optimize", "off");
-    }
+    let asks_all_sets = rewrite_lookup_optimize(&mut build);
     if variant == Variant::Fuse {
         rewrite_readdir_sizes(&mut build)?;
     }
@@ -43,6 +40,10 @@ pub(super) fn graph(mut build: Build<'_>, variant: Variant) -> Result<Graph, Vol
     graph.stack("debug/io-stats", top);
     client_logs(&mut graph, &build);
     plain(&mut graph, &build);
+    if build.volume.snapshot.is_some() {
+        // The volume's `features.read-only off` has just been written there, as it is in stock.
+        write(&mut graph, &build, "features/read-only", "read-only", "on");
+    }
     if asks_all_sets {
         // The table's row does not reach these two.
         for kind in ["cluster/nufa", "cluster/switch"] {
@@ -65,7 +66,9 @@ fn features(graph: &mut Graph, build: &Build<'_>, variant: Variant) -> Result<()
     if build.on("features.cloudsync")? {
         graph.stack("features/cloudsync", build.name("cloudsync"));
     }
-    if build.on("features.shard")? {
+    // Stock has it in a proxy's clients too. Both then count what is written, and files get twice their size.
+    let is_in_proxy = variant == Variant::GfproxyClient && build.options.is_on("config.gfproxyd");
+    if build.on("features.shard")? && !is_in_proxy {
         graph.stack("features/shard", build.name("shard"));
     }
     if build.facts.op_version >= 50_000 && build.options.flag("features.ctime") != Some(false) {
@@ -81,6 +84,15 @@ fn features(graph: &mut Graph, build: &Build<'_>, variant: Variant) -> Result<()
         graph.stack("features/quiesce", build.name("quiesce"));
     }
     Ok(())
+}
+
+/// Whether clients have to ask all sets for a file, since files move (decision 0146).
+pub(super) fn rewrite_lookup_optimize(build: &mut Build<'_>) -> bool {
+    let asks_all_sets = build.volume.is_moving() && build.volume.suspends_lookup_optimize();
+    if asks_all_sets {
+        build.options.set("cluster.lookup-optimize", "off");
+    }
+    asks_all_sets
 }
 
 /// With root-squash, reads must wait for the open that checks the squashed user's rights.

@@ -62,7 +62,8 @@ pub(super) fn shd(mut build: Build<'_>) -> Result<Graph, VolgenError> {
 /// The client graph without its writer's cache, and a server on top of it.
 pub(super) fn gfproxyd(build: Build<'_>) -> Result<Graph, VolgenError> {
     let (volume, facts) = (build.volume, build.facts);
-    let again = Build { options: build.options.clone(), ..Build::new(volume, facts) };
+    let mut again = Build { options: build.options.clone(), ..Build::new(volume, facts) };
+    client::rewrite_lookup_optimize(&mut again);
     let mut graph = client::graph(build, Variant::Gfproxyd)?;
     let own = format!("gfproxyd-{}", volume.name);
     let server = graph.stack("protocol/server", again.name("server"));
@@ -78,7 +79,7 @@ pub(super) fn gfproxyd(build: Build<'_>) -> Result<Graph, VolgenError> {
             }
         }
     }
-    // A second pass, without the rewrites of client graphs: it overwrites some of them.
+    // A second pass, without the other rewrites of client graphs: it overwrites some of them.
     plain(&mut graph, &again);
     Ok(graph)
 }
@@ -103,6 +104,10 @@ pub(super) fn snapd(build: &Build<'_>) -> Result<Graph, VolgenError> {
     server.set("transport-type", "tcp");
     if build.options.is_on("server.ssl") {
         server.set("transport.socket.ssl-enabled", "true");
+    }
+    // Mounts then send no groups, and the bricks of an earlier snapshot do not look them up. Stock leaves it out.
+    if build.options.is_on("server.manage-gids") {
+        server.set("manage-gids", "on");
     }
     set_ssl(server, build);
     set_login(server, volume, &own);

@@ -2,10 +2,13 @@
 //! volume, in every graph.
 
 use crate::sample::{LAYOUTS, facts, legal, map, some_specs, volume};
-use glusterd_core::model::Volume;
+use glusterd_core::model::{
+    DefragStatus, NodeId, SnapshotName, SnapshotOf, Task, TaskKind, Volume,
+};
 use glusterd_core::options::{Opt, TranslatorNode};
-use glusterd_core::volgen::{Graph, Spec, graph};
+use glusterd_core::volgen::{Graph, Spec, Wire, graph};
 use std::collections::{BTreeMap, BTreeSet};
+use uuid::Uuid;
 
 /// `TYPE.OPTION` for an option that came, went or changed, `+TYPE` and `-TYPE` for nodes.
 fn difference(before: &Graph, after: &Graph) -> BTreeSet<String> {
@@ -180,4 +183,63 @@ fn the_crawl_of_quota_has_the_volumes_certificate() {
     volume.options.set("ssl.own-cert", "/own.pem");
     let text = graph(&volume, Spec::ClientPerBrick(0), &facts()).unwrap().text();
     assert!(text.contains("ssl-own-cert /own.pem\n"), "{text}");
+}
+
+/// The value of an option in the translator of that type.
+fn value_in(volume: &Volume, spec: Spec, kind: &str, option: &str) -> Option<String> {
+    let graph = graph(volume, spec, &facts()).unwrap();
+    let node = graph.nodes().iter().find(|it| it.kind.to_string() == kind).unwrap();
+    node.options.iter().find(|(key, _)| *key == option).map(|(_, value)| value.to_owned())
+}
+
+/// A volume that was read-only for a while has that value.
+#[test]
+fn a_snapshot_is_read_only_whatever_its_volume_says() {
+    let mut volume = volume(LAYOUTS[0], 2);
+    volume.options.set("features.read-only", "off");
+    let snapshot = SnapshotName::parse("s").unwrap();
+    volume.snapshot = Some(SnapshotOf { snapshot, parent: volume.name.clone() });
+    let client = Spec::Client { trusted: false, wire: Wire::Tcp };
+    assert_eq!(value_in(&volume, client, "features/read-only", "read-only").unwrap(), "on");
+}
+
+#[test]
+fn a_proxy_asks_all_sets_while_files_move() {
+    let mut volume = volume(LAYOUTS[0], 2);
+    volume.options.set("cluster.lookup-optimize", "on");
+    volume.bricks[0].node = NodeId(Uuid::from_u128(9));
+    let (id, kind, status) = (Uuid::from_u128(3), TaskKind::Rebalance, DefragStatus::Started);
+    volume.task = Some(Task {
+        id,
+        kind,
+        command: 1,
+        commit_hash: 1,
+        status,
+        bricks: Vec::new(),
+        over: false,
+    });
+    for spec in [Spec::Client { trusted: false, wire: Wire::Tcp }, Spec::Gfproxyd] {
+        let value = value_in(&volume, spec, "cluster/distribute", "lookup-optimize");
+        assert_eq!(value.unwrap(), "off", "{spec:?}");
+    }
+}
+
+/// `off` is that option's default, and is set again after `glusterfind`.
+#[test]
+fn bricks_with_quota_know_the_parents_of_their_files() {
+    let mut volume = volume(LAYOUTS[0], 2);
+    volume.options.set("storage.build-pgfid", "off");
+    for quota in ["off", "on"] {
+        volume.options.set("features.quota", quota);
+        let value = value_in(&volume, Spec::Brick(0), "storage/posix", "update-link-count-parent");
+        assert_eq!(value.unwrap(), quota);
+    }
+}
+
+#[test]
+fn the_server_of_snapshots_looks_up_the_groups_that_mounts_do_not_send() {
+    let mut volume = volume(LAYOUTS[0], 2);
+    volume.options.set("features.uss", "on");
+    volume.options.set("server.manage-gids", "on");
+    assert_eq!(value_in(&volume, Spec::Snapd, "protocol/server", "manage-gids").unwrap(), "on");
 }
