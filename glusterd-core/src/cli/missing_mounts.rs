@@ -242,7 +242,8 @@ async fn lasting(
             return None;
         }
         if begun.elapsed() >= time {
-            return Some(machines.join(", "));
+            let of_members = addresses_of_members(cx, volume, &served, &mut located).await;
+            return Some(named(machines, &of_members.into_values().flatten().collect()));
         }
         tokio::time::sleep(PAUSE).await;
     }
@@ -267,9 +268,26 @@ async fn count_members_once(
     served: &mut BTreeSet<String>,
     located: &mut HostTable,
 ) {
-    let members = Vec::from_iter(served.iter().filter_map(|it| NodeId::parse(it)));
-    if members.is_empty() || members.len() == served.len() {
+    if served.iter().all(|it| NodeId::parse(it).is_some()) {
         return;
+    }
+    for (node, own) in addresses_of_members(cx, volume, served, located).await {
+        if own.iter().any(|it| served.contains(it)) {
+            served.remove(&node.to_string());
+        }
+    }
+}
+
+/// Of the nodes that are `served` under their uuids.
+async fn addresses_of_members(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    served: &BTreeSet<String>,
+    located: &mut HostTable,
+) -> BTreeMap<NodeId, Vec<String>> {
+    let members = Vec::from_iter(served.iter().filter_map(|it| NodeId::parse(it)));
+    if members.is_empty() {
+        return BTreeMap::new();
     }
     let names = |node: NodeId| {
         let of_peer = cx.view.peers.get(&node).into_iter().flat_map(|it| &it.hostnames);
@@ -279,12 +297,20 @@ async fn count_members_once(
     if let Err(refusal) = located.add(cx, hosts).await {
         tracing::warn!(why = %refusal.text, "names of members are not resolved: a mount that lacks its daemon may be missed");
     }
-    for node in members {
+    let addresses = |node: NodeId| {
         let own = names(node).filter_map(|name| located.host(name));
-        if own.flat_map(|host| &host.addresses).any(|it| served.contains(it)) {
-            served.remove(&node.to_string());
-        }
+        (node, own.flat_map(|host| &host.addresses).cloned().collect())
+    };
+    members.into_iter().map(addresses).collect()
+}
+
+/// Some of the `machines`, without those that are known to be `served` if any others are left.
+fn named(mut machines: Vec<&str>, served: &BTreeSet<String>) -> String {
+    if machines.iter().any(|it| !served.contains(*it)) {
+        machines.retain(|it| !served.contains(*it));
     }
+    machines.truncate(NAMED_MAX);
+    machines.join(", ")
 }
 
 /// Addresses at the busiest brick that no daemon has seen, if that brick has more machines than are `served`. The numbers decide,
@@ -295,7 +321,7 @@ fn unserved<'a>(
 ) -> Vec<&'a str> {
     let most = mounts.values().flat_map(BTreeMap::values).max_by_key(|machines| machines.len());
     let most = most.filter(|machines| machines.len() > served.len()).into_iter().flatten();
-    most.filter(|at| !served.contains(*at)).take(NAMED_MAX).map(String::as_str).collect()
+    most.filter(|at| !served.contains(*at)).map(String::as_str).collect()
 }
 
 /// As [`unserved`], where a wrong answer would refuse commands in a sound pool. It names none if a daemon sees an address that no brick
@@ -312,7 +338,7 @@ fn surely_unserved<'a>(
     if !served.iter().all(is_comparable) || at_all.clone().count() <= served.len() {
         return Vec::new();
     }
-    at_all.filter(|at| !served.contains(*at)).take(NAMED_MAX).map(String::as_str).collect()
+    at_all.filter(|at| !served.contains(*at)).map(String::as_str).collect()
 }
 
 /// Machines are counted, not compared: one may reach each brick from another address. Of a set that does not answer nothing is known.

@@ -25,6 +25,14 @@ fn is_of_former_release(path: &Path, release: Release) -> bool {
         && std::fs::read(path).is_ok_and(|text| !volgen::is_brick_of_release(&text, release))
 }
 
+/// Whether the volume's file of that name tells mounts or their proxy which bricks to write to.
+fn is_of_clients(volume: &Volume, file: &str) -> bool {
+    let mut specs = volgen::specs(volume).into_iter();
+    specs.any(|it| {
+        matches!(it, Spec::Client { .. } | Spec::Gfproxyd) && volgen::file_name(volume, it) == file
+    })
+}
+
 impl Mirror {
     /// Writes those volfiles anew that a power cut has spoilt, and those of this node's bricks that are of a former release. `view`: of
     /// these files, for the time without the coordination service.
@@ -84,6 +92,10 @@ impl Mirror {
                 Some(_) => disk::remove(&path).and_then(|_| disk::put(&path, text)),
                 None => disk::put(&path, text),
             };
+            if done.is_err() && is_of_clients(volume, name) {
+                // The next daemon would hand out the former text for the version in `info`. A missing one is made for whoever asks.
+                let _reported_below = disk::remove(&path);
+            }
             // What cannot be written is served all the same, and clients have to hear of it.
             changed |= report.note(&path, done).unwrap_or(true);
         }

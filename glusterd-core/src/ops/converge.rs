@@ -237,6 +237,7 @@ impl Converger {
         };
         let written = async {
             let _one_writer = self.writing.lock().await;
+            grown.iter().for_each(|(volume, at)| self.supervisor.hold_proxy(volume, *at));
             self.held.add(grown);
             self.supervisor.close_statistics(view).await;
             write_timed(&self.mirror, write).await
@@ -340,10 +341,11 @@ impl Converger {
     }
 
     /// The new bricks that the volume has had since `version` run, wherever they are.
-    pub fn announce_growth(&self, volume: &VolumeName, version: u32) {
+    pub async fn announce_growth(&self, volume: &VolumeName, version: u32) {
         if self.held.release(volume, version) {
             (self.announce)(Readers::Others);
             (self.announce)(Readers::Services);
+            self.supervisor.release_proxy(volume).await;
         }
     }
 
@@ -359,7 +361,7 @@ impl Converger {
         let (this, volume) = (self.clone(), volume.clone());
         tokio::spawn(async move {
             tokio::time::sleep(HELD_MAX).await;
-            this.announce_growth(&volume, version);
+            this.announce_growth(&volume, version).await;
         });
     }
 

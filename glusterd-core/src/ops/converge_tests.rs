@@ -72,6 +72,27 @@ fn a_volfile_that_cannot_be_written_is_announced_and_served() {
     assert_eq!(apply(&["/b", "/new"]), (true, None));
 }
 
+/// The next daemon would hand it out for the version in `info`.
+#[test]
+fn a_former_volfile_of_clients_does_not_stay_beside_a_later_info() {
+    let folder = tempfile::tempdir().unwrap();
+    let mirror = Mirror::new(folder.path(), None);
+    let path = |name: &str| folder.path().join("vols/v").join(name);
+    let apply = |bricks: &[&str]| {
+        let view = seen(Freshness::Current, &Arc::new(volume("v", bricks)));
+        mirror.apply(None, &view, |_| Observed::default()).damage.len()
+    };
+    let files = ["v.tcp-fuse.vol", "trusted-v.tcp-fuse.vol", "v.gfproxyd.vol"];
+    assert_eq!(apply(&["/b"]), 0);
+    let in_the_way = files.map(|file| path(&format!("{file}.tmp")));
+    in_the_way.iter().for_each(|it| std::fs::create_dir(it).unwrap());
+    assert_eq!(apply(&["/b", "/new"]), 3);
+    assert_eq!(files.map(|file| path(file).exists()), [false; 3]);
+    in_the_way.iter().for_each(|it| std::fs::remove_dir(it).unwrap());
+    assert_eq!(apply(&["/b", "/new"]), 0);
+    assert_eq!(files.map(|file| path(file).exists()), [true; 3]);
+}
+
 /// A file that stood in the way has gone; nothing of the volume has changed since.
 #[test]
 fn what_could_not_be_written_is_tried_again() {

@@ -87,10 +87,10 @@ impl LocalNode {
         if texts.is_empty() { Ok(()) } else { Err(Refusal::staged(texts.join("\n"))) }
     }
 
-    pub(super) fn announce_growth(&self, volumes: &[(String, u32)]) {
+    pub(super) async fn announce_growth(&self, volumes: &[(String, u32)]) {
         for (name, version) in volumes {
             if let Some(name) = VolumeName::parse(name) {
-                self.converger.announce_growth(&name, *version);
+                self.converger.announce_growth(&name, *version).await;
             }
         }
     }
@@ -98,6 +98,6 @@ impl LocalNode {
     /// Another node says that they run: the files of what grew may still be on their way here.
     pub(super) async fn announce_caught_up(&self, volumes: &[(String, u32)]) {
         self.catch_up().await;
-        self.announce_growth(volumes);
+        self.announce_growth(volumes).await;
     }
 }

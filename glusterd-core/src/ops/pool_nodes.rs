@@ -133,9 +133,10 @@ impl PoolNodes {
         if volumes.is_empty() {
             return;
         }
-        self.local.announce_growth(&volumes);
         let others = self.others(&self.local.store.view().alive);
-        self.mailbox.tell(&AnnounceGrowth { volumes }.into(), others, until).await;
+        let request = AnnounceGrowth { volumes: volumes.clone() }.into();
+        let here = tokio::time::timeout_at(until, self.local.announce_growth(&volumes));
+        let _announced_either_way = tokio::join!(here, self.mailbox.tell(&request, others, until));
     }
 
     pub(super) fn others(&self, nodes: &BTreeSet<NodeId>) -> Vec<NodeId> {

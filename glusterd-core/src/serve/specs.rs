@@ -300,7 +300,7 @@ fn has_file(target: &VolfileTarget) -> bool {
         VolfileTarget::Volume { volume, spec, .. } => {
             volume.is_started() && volgen::specs(volume).contains(spec)
         }
-        VolfileTarget::Service(_) => false,
+        VolfileTarget::Service(_) => true,
     }
 }
 

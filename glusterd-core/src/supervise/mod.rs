@@ -37,6 +37,7 @@ pub mod ports;
 mod process_client;
 mod process_memory;
 mod process_work;
+mod proxies;
 mod rebalance;
 mod rebalance_work;
 mod record;

@@ -5,7 +5,7 @@
 
 use super::record::Running;
 use super::session_trouble::SessionTrouble;
-use crate::host::{Command, Dirs, Process, library_folder};
+use crate::host::{Command, Dirs, Process, ProcessRef, library_folder};
 use crate::mirror::replication::{SET_COUNT, has_several_sets, settings};
 use crate::model::{
     Brick, NodeId, ReplicationSession, ReplicationState, SecondaryVolume, Volume, VolumeName,
@@ -56,6 +56,10 @@ pub struct MonitorSetup {
     pub settings: Vec<(String, String)>,
     /// Workers read the number of sets once, and with one set their renames replace files of the secondary without a check.
     pub has_several_sets: bool,
+    /// Whom it logs in as. `None`: root.
+    pub user: Option<String>,
+    /// The id of the other volume, which a monitor reads once. By a former one its workers would take an empty volume for up to date.
+    pub remote_id: String,
 }
 
 impl MonitorSetup {
@@ -67,21 +71,30 @@ impl MonitorSetup {
         let mut settings: Vec<_> = settings.iter().filter(is_fixed).cloned().collect();
         settings.sort();
         let bricks = bricks.into_iter().map(str::to_owned).collect();
-        MonitorSetup { bricks, settings, has_several_sets: false }
+        MonitorSetup { bricks, settings, ..MonitorSetup::default() }
     }
 
     pub fn wanted(volume: &Volume, session: &ReplicationSession, me: NodeId) -> MonitorSetup {
         let bricks = volume.local_bricks(me).map(|(_, brick): (usize, &Brick)| brick.path.as_str());
-        let has_several_sets = volume.layout.subvolumes(volume.bricks.len()) > 1;
-        MonitorSetup { has_several_sets, ..MonitorSetup::new(bricks, &session.settings) }
+        MonitorSetup {
+            has_several_sets: volume.layout.subvolumes(volume.bricks.len()) > 1,
+            user: session.secondary.user.clone(),
+            remote_id: session.remote_id.to_string(),
+            ..MonitorSetup::new(bricks, &session.settings)
+        }
     }
 
-    /// Of one that was found running, with the text of its `gsyncd.conf`.
-    pub fn found(process: &Process, conf: &str) -> MonitorSetup {
+    /// Of one that was found running, with the text of its `gsyncd.conf` and the id that the session had at its start.
+    pub fn found(process: &Process, conf: &str, remote_id: String) -> MonitorSetup {
         let bricks = process.args.iter().find_map(|arg| arg.strip_prefix("--path="));
         let bricks = bricks.into_iter().flat_map(|text| text.split("--path=")).map(str::trim);
-        let has_several_sets = has_several_sets(conf);
-        MonitorSetup { has_several_sets, ..MonitorSetup::new(bricks, &settings(conf)) }
+        let secondary = process.args.iter().rev().find_map(|it| SecondaryVolume::parse(it));
+        MonitorSetup {
+            has_several_sets: has_several_sets(conf),
+            user: secondary.and_then(|it| it.user),
+            remote_id,
+            ..MonitorSetup::new(bricks, &settings(conf))
+        }
     }
 }
 
@@ -235,6 +248,11 @@ pub fn decide(
     }
 }
 
+/// The group of a monitor and its workers. The marker lacks the user, since the session may have got another one since their start.
+pub fn monitor_group(pid: i32, secondary: &SecondaryVolume) -> ProcessRef {
+    ProcessRef { pid, marker: SecondaryVolume { user: None, ..secondary.clone() }.to_string() }
+}
+
 /// Recognised later by the word behind `-c`.
 pub fn command(dirs: &Dirs, volume: &Volume, session: &ReplicationSession, me: NodeId) -> Command {
     let paths = volume.local_bricks(me).map(|(_, brick)| format!("--path={} ", brick.path));
@@ -365,10 +383,12 @@ mod tests {
             ]
         );
         let process = Process { pid: 5, args: [vec![command.program], command.args].concat() };
-        let found = MonitorSetup::found(&process, "");
-        assert_eq!(found, MonitorSetup::wanted(&one, &session("node3::sv"), ME));
+        let wanted = MonitorSetup::wanted(&one, &session("node3::sv"), ME);
+        let found =
+            |process, conf: &str| MonitorSetup::found(process, conf, wanted.remote_id.clone());
+        assert_eq!(found(&process, ""), wanted);
         let two = Process { pid: 5, args: vec!["--path=/a --path=/b ".into()] };
-        assert!(MonitorSetup::found(&two, &format!("[vars]\n{SET_COUNT} = 2\n")).has_several_sets);
-        assert_eq!(MonitorSetup::found(&two, "").bricks, ["/a", "/b"]);
+        assert!(found(&two, &format!("[vars]\n{SET_COUNT} = 2\n")).has_several_sets);
+        assert_eq!(found(&two, "").bricks, ["/a", "/b"]);
     }
 }

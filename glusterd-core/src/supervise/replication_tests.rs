@@ -230,6 +230,45 @@ async fn workers_start_anew_when_the_volume_gets_its_second_set() {
     }
 }
 
+/// A monitor reads the id of the other volume once. By the former one its workers would take an empty volume for up to date.
+#[tokio::test]
+async fn workers_start_anew_for_another_volume_or_user_at_the_other_site() {
+    let changes: [fn(&mut ReplicationSession); 3] = [
+        |it| it.remote_id.0 = uuid::Uuid::from_u128(77),
+        |it| it.secondary.user = Some("bob".to_owned()),
+        |it| it.secondary.user = None,
+    ];
+    for is_restarted in [false, true] {
+        let mut node = ReplicatingNode::new();
+        node.be(ReplicationState::Started).await;
+        for (at, change) in changes.iter().enumerate() {
+            let before = node.monitors();
+            change(&mut node.volume.sessions[0]);
+            if is_restarted {
+                node = ReplicatingNode::on(node.host.clone(), node.volume.clone());
+            }
+            assert_eq!(node.converge().await, [""; 0]);
+            let after = node.monitors();
+            assert!(after.len() == 1 && after != before, "{at} {is_restarted}: {after:?}");
+            let next = ReplicatingNode::on(node.host.clone(), node.volume.clone());
+            assert_eq!((next.converge().await.len(), next.monitors()), (0, after), "{at}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_session_that_has_got_another_user_is_paused() {
+    let mut node = ReplicatingNode::new();
+    node.volume.sessions[0].secondary.user = Some("alice".to_owned());
+    node.be(ReplicationState::Started).await;
+    node.be(ReplicationState::Stopped).await;
+    node.volume.sessions[0].secondary.user = Some("bob".to_owned());
+    node.be(ReplicationState::Started).await;
+    let mut seen = node.host.signals().len();
+    node.be(ReplicationState::Paused).await;
+    assert_eq!(node.signals(&mut seen), [Signal::Stop]);
+}
+
 /// Its monitor writes logs as root, in a folder where a group of users may write.
 #[tokio::test]
 async fn nothing_is_logged_where_somebody_else_has_been_first() {

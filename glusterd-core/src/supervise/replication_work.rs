@@ -6,11 +6,11 @@ use super::process_work::LAUNCH_BOUND;
 use super::record::Running;
 use super::replication::{
     LocalSession, MonitorMove, MonitorRecord, MonitorSetup, MonitorState, SessionKey, command,
-    conf_file, decide, wanted,
+    conf_file, decide, monitor_group, wanted,
 };
 use super::session_trouble::SessionTrouble;
 use super::supervisor::Supervisor;
-use crate::host::{Dirs, Process, ProcessRef, Signal};
+use crate::host::{Dirs, Process, Signal};
 use crate::mirror::replication::{
     as_files_say, conf, is_same_conf, note, note_of_folder, note_path,
 };
@@ -117,7 +117,7 @@ impl Supervisor {
         }
         let failed = match step {
             MonitorMove::Start | MonitorMove::Replace => {
-                record.setup = setup;
+                (record.setup, record.secondary) = (setup, session.secondary.clone());
                 match self.start_monitor(local).await {
                     Ok(process) => {
                         let since = Instant::now();
@@ -183,7 +183,8 @@ impl Supervisor {
             return record;
         };
         let conf = self.host.text_of(&conf_file, FILE_BYTES_MAX).await;
-        record.setup = MonitorSetup::found(&process, &conf);
+        let id = self.value_at_start(&pid_file, process.pid, &session.remote_id.to_string()).await;
+        record.setup = MonitorSetup::found(&process, &conf, id);
         let process = Running::portless(process.pid, conf_file);
         // Whether it is paused cannot be told: it is told once more what it is to do.
         let is_paused = wanted == ReplicationState::Started;
@@ -263,6 +264,8 @@ impl Supervisor {
         let until = Instant::now() + APPEARS;
         loop {
             if let Some(process) = self.monitor_of(&pid_file, &conf_file).await {
+                let id = session.remote_id.to_string();
+                self.note_value_at_start(&pid_file, process.pid, &id).await;
                 return Ok(Running::portless(process.pid, conf_file));
             }
             if Instant::now() >= until {
@@ -282,7 +285,7 @@ impl Supervisor {
         let pid_file = Dirs::monitor_pid_file(primary, secondary);
         let noted = self.host.text_of(&pid_file, 64).await.trim().parse::<i32>().ok();
         let Some(pid) = pid.or(noted) else { return Ok(()) };
-        let group = ProcessRef { pid, marker: secondary.to_string() };
+        let group = monitor_group(pid, secondary);
         let text = |error: std::io::Error| format!("The monitor of {secondary}: {error}");
         if self.host.signal_group(&group, Signal::Term).await.map_err(text)? {
             // One that is paused hears of it only then.
@@ -303,7 +306,7 @@ impl Supervisor {
         let MonitorState::Running { process, is_paused, .. } = &mut record.state else {
             return Ok(());
         };
-        let group = ProcessRef { pid: process.pid, marker: record.secondary.to_string() };
+        let group = monitor_group(process.pid, &record.secondary);
         let signal = if on { Signal::Stop } else { Signal::Continue };
         let signalled = self.host.signal_group(&group, signal).await;
         signalled.map_err(|error| format!("The monitor of {}: {error}", record.secondary))?;

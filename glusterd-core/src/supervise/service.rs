@@ -135,7 +135,7 @@ pub static SCRUB: ServiceKind = ServiceKind {
     tail: &["--global-timer-wheel", "--process-name", "scrub"],
 };
 
-static GFPROXYD: ServiceKind = ServiceKind {
+pub(super) static GFPROXYD: ServiceKind = ServiceKind {
     name: "gfproxyd",
     title: "",
     status_flag: 0,
@@ -195,6 +195,14 @@ impl ServiceInstance<'_> {
         }
     }
 
+    /// By which it asks for its volfile.
+    pub fn volfile_id(&self) -> String {
+        match self.volume {
+            Some(volume) => format!("{}/{volume}", self.kind.name),
+            None => format!("gluster/{}", self.kind.name),
+        }
+    }
+
     pub fn pid_file(&self, dirs: &Dirs) -> String {
         match self.volume {
             Some(name) => format!("{}/vols/{name}/{name}{}", dirs.run, self.kind.pid_file),
@@ -231,7 +239,7 @@ impl ServiceInstance<'_> {
         let Some(volume) = self.volume else {
             return cx
                 .program(GLUSTERFS, &format!("valgrind-{name}.log"))
-                .args(["-s", cx.server(), "--volfile-id", &format!("gluster/{name}")])
+                .args(["-s", cx.server(), "--volfile-id", &self.volfile_id()])
                 .args(server_port())
                 .args(["-p", &pid_file, "-l", &log, "-S", &socket])
                 .args(cx.global_threading())
@@ -242,7 +250,7 @@ impl ServiceInstance<'_> {
         };
         let process_name: &[&str] = if name == "snapd" { &["--process-name", name] } else { &[] };
         cx.program(GLUSTERFSD, &format!("valgrind-{volume}-{name}.log"))
-            .args(["-s", cx.server(), "--volfile-id", &format!("{name}/{volume}")])
+            .args(["-s", cx.server(), "--volfile-id", &self.volfile_id()])
             .args(server_port())
             .args(["-p", &pid_file, "-l", &log, "--brick-name", &format!("{name}-{volume}")])
             .args(["-S", &socket])

@@ -11,9 +11,12 @@ use super::service::{
 use super::serving::Failure;
 use super::supervisor::Supervisor;
 use crate::host::{OperatorEvent, ProcessRef};
+use crate::mirror::Mirror;
 use crate::model::VolumeName;
 use crate::store::View;
+use crate::volgen::lookup;
 use std::collections::BTreeSet;
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -148,7 +151,7 @@ impl Supervisor {
         let (name, volume) = (service.kind.name, service.volume);
         tracing::warn!(name, volume, "a service is started again, since writes wait for it");
         let outcome = self.launch_service(view, service).await;
-        if let Err(text) = self.record_service(service, stamp, topology, outcome) {
+        if let Err(text) = self.record_service(service, stamp, topology, outcome).await {
             tracing::error!(service = name, volume, text, "service failed");
         }
         true
@@ -186,14 +189,7 @@ impl Supervisor {
                 guard => guard,
             };
         let stamp = wanted(view, service);
-        let volfile = service.volfile(self.host.dirs());
-        let shape = match stamp.is_empty() {
-            true => 0,
-            false => {
-                let text = self.host.read(&volfile, VOLFILE_BYTES_MAX).await;
-                topology(&text.map_err(|err| format!("{volfile}: {err}"))?)
-            }
-        };
+        let shape = if stamp.is_empty() { 0 } else { self.topology_of(view, service).await? };
         let record = self.service_record(service);
         match decide(service.kind.scope, &stamp, shape, record.as_ref()) {
             ServiceMove::Nothing => Ok(()),
@@ -203,25 +199,61 @@ impl Supervisor {
                 }
                 Ok(())
             }
+            ServiceMove::Replace if self.is_proxy_held(view, service) => Ok(()),
             ServiceMove::Stop => self.stop_service(view, service).await,
             step => {
                 if step == ServiceMove::Replace {
                     self.end_service(view, service).await?;
                 }
                 let found = match step {
-                    ServiceMove::Adopt => self.running_service(view, service).await,
+                    ServiceMove::Adopt => self.adopt_service(view, service, shape).await?,
                     _ => None,
                 };
                 let outcome = match found {
                     Some(running) => Ok(running),
                     None => self.launch_service(view, service).await,
                 };
-                self.record_service(service, stamp, shape, outcome)
+                self.record_service(service, stamp, shape, outcome).await
             }
         }
     }
 
-    fn record_service(
+    /// The process that a former daemon left. One that was started with another `topology` is ended: it cannot load a further graph,
+    /// since its own port is taken.
+    async fn adopt_service(
+        &self,
+        view: &View,
+        service: ServiceInstance<'_>,
+        topology: u64,
+    ) -> Result<Option<Running>, String> {
+        let Some(found) = self.running_service(view, service).await else { return Ok(None) };
+        let (pid_file, now) = (service.pid_file(self.host.dirs()), topology.to_string());
+        if self.value_at_start(&pid_file, found.pid, &now).await == now {
+            return Ok(Some(found));
+        }
+        self.end_service(view, service).await.map(|()| None)
+    }
+
+    /// That of the service's volfile. One that is missing, as on a full disk, is made for the service when it asks.
+    async fn topology_of(&self, view: &View, service: ServiceInstance<'_>) -> Result<u64, String> {
+        let (dirs, volfile) = (self.host.dirs(), service.volfile(self.host.dirs()));
+        let generated = || {
+            let target = lookup(&view.volumes, &service.volfile_id(), true)?;
+            Mirror::new(&dirs.work, self.settings.bind_address.clone()).generated(view, &target)
+        };
+        match self.host.read(&volfile, VOLFILE_BYTES_MAX).await {
+            Ok(text) => Ok(topology(&text)),
+            Err(error)
+                if error.kind() == ErrorKind::NotFound
+                    && let Some(text) = generated() =>
+            {
+                Ok(topology(text.as_bytes()))
+            }
+            Err(error) => Err(format!("{volfile}: {error}")),
+        }
+    }
+
+    async fn record_service(
         self: &Arc<Supervisor>,
         service: ServiceInstance<'_>,
         stamp: Stamp,
@@ -230,6 +262,9 @@ impl Supervisor {
     ) -> Result<(), String> {
         let state = outcome.clone().map_or(State::Dead, State::Running);
         let pid_file = service.pid_file(self.host.dirs());
+        if let Some(running) = state.running().filter(|_| service.volume.is_some()) {
+            self.note_value_at_start(&pid_file, running.pid, &topology.to_string()).await;
+        }
         let record =
             ServiceRecord { state, stamp, topology, pid_file, has_not_started: outcome.is_err() };
         self.services.lock().insert(key(service), record);
@@ -252,6 +287,7 @@ impl Supervisor {
         view: &View,
         service: ServiceInstance<'_>,
     ) -> Result<Running, String> {
+        self.refuse_outdated_proxy(view, service).await?;
         let dirs = self.host.dirs();
         for folder in service.folders(dirs) {
             self.make_folder(&folder).await?;

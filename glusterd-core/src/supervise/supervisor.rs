@@ -129,6 +129,8 @@ pub struct Supervisor {
     pub(super) reloading: Turns<i32>,
     pub(super) reloaded: Mutex<HashMap<i32, tokio::time::Instant>>,
     pub(super) serving: Serving,
+    /// The version at which each of their volumes has grown.
+    pub(super) held_proxies: Mutex<BTreeMap<VolumeName, u32>>,
     pub(super) bitrot_pause: BitrotPause,
     pub(super) service_retry: Mutex<ServiceRetry>,
     pub(super) watched: Mutex<HashSet<Running>>,
@@ -182,6 +184,7 @@ impl Supervisor {
             reloading: Turns::default(),
             reloaded: Mutex::default(),
             serving: Serving::default(),
+            held_proxies: Mutex::default(),
             bitrot_pause: BitrotPause::default(),
             service_retry: Mutex::default(),
             watched: Mutex::default(),

@@ -235,6 +235,60 @@ async fn services_that_did_not_start_are_tried_again_and_one_that_was_killed_is_
     );
 }
 
+/// As on a full disk. The daemon makes the volfile for whoever asks then, and writes under a limit wait for this service.
+#[tokio::test(start_paused = true)]
+async fn a_service_starts_though_its_volfile_was_not_written() {
+    let mut node = SupervisedNode::new(vec![volume("v", &["/bricks/a"])]).await;
+    node.converge().await;
+    node.host.unlink("/var/lib/glusterd/quotad/quotad.vol").await.unwrap();
+    node.change("v", |v| v.options.set("features.quota", "on"));
+    node.converge().await;
+    assert_eq!(running_after_repairs(&node).await, ["v:/bricks/a", "v:quotad"]);
+
+    let running = node.host.processes();
+    let mirror = crate::mirror::Mirror::new("/var/lib/glusterd", None);
+    let target = crate::volgen::lookup(&node.view.volumes, "gluster/quotad", true).unwrap();
+    let text = mirror.generated(&node.view, &target).unwrap();
+    node.host.write("/var/lib/glusterd/quotad/quotad.vol", text.as_bytes()).await.unwrap();
+    assert_eq!(node.converge().await, [""; 0]);
+    assert_eq!(node.host.processes(), running, "it is not replaced when the file is there");
+}
+
+/// A proxy cannot load another graph, since its own port is taken.
+#[tokio::test(start_paused = true)]
+async fn a_new_daemon_replaces_a_proxy_that_was_started_with_another_graph() {
+    let mut node = SupervisedNode::new(vec![volume("v", &["/bricks/a"])]).await;
+    node.change("v", |v| v.options.set("config.gfproxyd", "on"));
+    let mut pids = Vec::new();
+    for text in ["volume v", "volume v\noption a b", "volume v\nvolume v-shard"] {
+        node.host.write("/var/lib/glusterd/vols/v/v.gfproxyd.vol", text.as_bytes()).await.unwrap();
+        node = node.restart();
+        assert_eq!(node.converge().await, [""; 0]);
+        pids.push(node.supervisor.service("gfproxyd", &name("v")).unwrap().pid);
+        assert_eq!(node.host.processes().len(), 2);
+    }
+    assert!(pids[0] == pids[1] && pids[1] != pids[2], "{pids:?}");
+}
+
+/// It would write to bricks that the volume has given up, for all its clients.
+#[tokio::test(start_paused = true)]
+async fn no_proxy_starts_while_a_member_knows_other_bricks() {
+    use crate::supervise::{MemberVolumes, VolumeBricks, sample};
+    let mut node = SupervisedNode::new(vec![volume("v", &["/bricks/a"])]).await;
+    node.change("v", |v| v.options.set("config.gfproxyd", "on"));
+    node.host.write("/var/lib/glusterd/vols/v/v.gfproxyd.vol", b"volume v").await.unwrap();
+    let later = Volume { version: 99, ..volume("v", &["/bricks/a", "/bricks/b"]) };
+    let told = MemberVolumes { name: "node2".to_owned(), volumes: vec![VolumeBricks::of(&later)] };
+    node.supervisor.newer_volumes.set([(sample::OTHER, told)].into());
+    let failures = node.converge().await.concat();
+    assert_eq!(node.supervisor.service("gfproxyd", &name("v")), None);
+    assert!(failures.contains("node2 has a later version of v"), "{failures}");
+
+    node.supervisor.newer_volumes.set([].into());
+    running_after_repairs(&node).await;
+    assert!(node.supervisor.service("gfproxyd", &name("v")).is_some());
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_volume_that_the_self_heal_daemon_did_not_take_is_offered_again() {
     let volumes =

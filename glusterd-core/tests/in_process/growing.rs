@@ -61,6 +61,29 @@ fn clients_hear_of_a_brick_once_it_runs() {
     assert_eq!(pool.faults(), [""; 0]);
 }
 
+/// A proxy gets another graph by a restart. Its clients could make no file on a set that does not run yet.
+#[test]
+fn a_proxy_is_replaced_once_the_new_brick_runs() {
+    let (pool, _) = with_clients(36);
+    let option = [("volname", "v"), ("count", "1"), ("key1", "config.gfproxyd"), ("value1", "on")];
+    done(pool.begin(0, SET, &option));
+    let proxy = |pool: &Pool| {
+        let processes = pool.nodes[0].machine.processes();
+        processes.into_iter().find(|it| it.has("gfproxyd/v")).map(|it| it.pid)
+    };
+    let before = proxy(&pool);
+    assert!(before.is_some());
+    pool.nodes[2].machine.hold(true);
+    let answer = bricks(&pool, ADD_BRICK, "h3:/bricks/a");
+    pool.until("every node knows of it", |pool| (0..3).all(|at| brick_count(pool, at) == 3));
+    pool.wait(async { tokio::time::sleep(Duration::from_millis(200)).await });
+    pool.until("the first has done its part", |pool| pool.parts(0).converger.is_idle());
+    assert_eq!(proxy(&pool), before);
+    pool.nodes[2].machine.hold(false);
+    done(answer);
+    assert!(proxy(&pool).is_some_and(|it| Some(it) != before), "a rebalance may follow at once");
+}
+
 /// Nobody is left to say that all bricks run: clients hear of them all the same.
 #[test]
 fn clients_hear_of_a_brick_although_the_asker_died() {

@@ -69,6 +69,7 @@ mod snapshots;
 mod stock_between;
 mod stock_members;
 mod thin_arbiter;
+mod thin_clients;
 mod tools;
 mod unreadable;
 mod upgrade;

@@ -73,6 +73,31 @@ fn rsync_is_not_used_unless_all_hosts_of_the_other_site_have_one_that_works() {
     assert!(field.node(1).read("/var/log/glusterfs/glusterd.log").contains("node3 has no rsync"));
 }
 
+/// The monitor outlives the other volume, and its workers would go on from where they were with the former one.
+#[test]
+fn a_secondary_that_was_created_anew_gets_the_earlier_files() {
+    let field = two_sites();
+    field.must(1, "system:: execute gsec_create");
+    field.must(1, &format!("{SESSION} create push-pem"));
+    field.until("the keys are there", SETTLE, |field| {
+        field.node(2).sh("grep -c ^command= /root/.ssh/authorized_keys").out == "2\n"
+    });
+    field.must(1, "volume set gv changelog.rollover-time 2");
+    field.must(1, &format!("{SESSION} config change-interval 1"));
+    must(field.node(1), "mount -t glusterfs node1:/gv /mnt/m");
+    field.must(1, &format!("{SESSION} start"));
+    // The second one arrives after the workers have noted the first as done.
+    ["first", "second"].into_iter().for_each(|name| arrives(&field, name));
+
+    for command in ["stop sv", "delete sv", "create sv node2:/srv/b/new", "start sv"] {
+        field.must(2, &format!("volume {command}"));
+    }
+    field.must(1, &format!("{SESSION} start force"));
+    field.until("the first file is there again", SETTLE, |field| {
+        field.node(2).sh("cat /srv/b/new/first").out == "first\n"
+    });
+}
+
 /// With whatever rsync is installed; and a monitor that dies, or is not let in, is no riddle.
 #[test]
 fn files_arrive_and_what_fails_is_named() {
