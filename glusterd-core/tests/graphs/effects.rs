@@ -188,7 +188,7 @@ fn the_crawl_of_quota_has_the_volumes_certificate() {
 /// The value of an option in the translator of that type.
 fn value_in(volume: &Volume, spec: Spec, kind: &str, option: &str) -> Option<String> {
     let graph = graph(volume, spec, &facts()).unwrap();
-    let node = graph.nodes().iter().find(|it| it.kind.to_string() == kind).unwrap();
+    let node = graph.nodes().iter().find(|it| it.kind == kind).unwrap();
     node.options.iter().find(|(key, _)| *key == option).map(|(_, value)| value.to_owned())
 }
 

@@ -414,8 +414,13 @@ impl ProcessClient for MortalLines {
             let text = format!("{}\n", process.pid);
             self.host.write(call.dict.str("pidfile").unwrap(), text.as_bytes()).await.unwrap();
         }
-        let op_errstr = String::new();
-        Ok(BrickAnswer { op_ret: 0, op_errno: 0, op_errstr, output: Dict::new() })
+        let (op_errstr, mut output) = (String::new(), Dict::new());
+        // A rebalance process that has begun answers a stop with the status "stopped", and finishes its files.
+        let command = Dict::decode(&call.input).ok().and_then(|it| it.int("rebalance-command"));
+        if command == Some(2u32) {
+            output.set_int("status", 2);
+        }
+        Ok(BrickAnswer { op_ret: 0, op_errno: 0, op_errstr, output })
     }
 }
 
