@@ -94,7 +94,8 @@ impl Mirror {
             };
             if done.is_err() && is_of_clients(volume, name) {
                 // The next daemon would hand out the former text for the version in `info`. A missing one is made for whoever asks.
-                let _reported_below = disk::remove(&path);
+                // The failed write is reported below, whether or not the removal works.
+                let _removed_if_possible = disk::remove(&path);
             }
             // What cannot be written is served all the same, and clients have to hear of it.
             changed |= report.note(&path, done).unwrap_or(true);
