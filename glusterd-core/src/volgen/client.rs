@@ -66,7 +66,7 @@ fn features(graph: &mut Graph, build: &Build<'_>, variant: Variant) -> Result<()
     if build.on("features.cloudsync")? {
         graph.stack("features/cloudsync", build.name("cloudsync"));
     }
-    // Stock has it in a proxy's clients too. Both then count what is written, and files get twice their size.
+    // Stock has it in a proxy's clients too. Both then count what is written, and files get a wrong size.
     let is_in_proxy = variant == Variant::GfproxyClient && build.options.is_on("config.gfproxyd");
     if build.on("features.shard")? && !is_in_proxy {
         graph.stack("features/shard", build.name("shard"));

@@ -18,7 +18,7 @@ fn with_thin_mount(options: &str) -> Field {
     field
 }
 
-/// With stock's volfiles the mount and the proxy both count what is written, and files have twice their size.
+/// With stock's volfiles the mount and the proxy both count what is written, and files have a wrong size.
 #[test]
 fn sharded_files_have_their_size_and_contents() {
     let field = with_thin_mount("features.shard on features.shard-block-size 4MB");
