@@ -54,7 +54,10 @@ impl SignerRecord {
         self.misses = if is_unchanged { misses.saturating_add(1) } else { 1 };
         let is_due =
             self.misses < LOOKS_BEFORE_FINDING || self.misses.is_multiple_of(LOOKS_BETWEEN_RETRIES);
-        match is_due && self.suspects.len() == missing {
+        // A brick that has not been seen with its signer may be about to load the volfile that starts it. A further load would end it.
+        let may_be_loading =
+            self.misses == 1 && self.suspects.iter().any(|it| !self.confirmed.contains_key(it));
+        match is_due && !may_be_loading && self.suspects.len() == missing {
             true => self.suspects.clone(),
             false => BTreeSet::new(),
         }
@@ -81,9 +84,11 @@ mod tests {
     #[test]
     fn a_brick_is_reloaded_only_if_it_is_known_to_lack_its_signer() {
         type Looks = &'static [([u64; 2], usize)];
-        let cases: [(&str, Looks, &str); 6] = [
-            ("all are missing at the start", &[([1, 1], 0)], "ab"),
-            ("one is missing at the start", &[([1, 1], 1)], ""),
+        let cases: [(&str, Looks, &str); 8] = [
+            ("all are missing at the start", &[([1, 1], 0), ([1, 1], 0)], "ab"),
+            ("one is missing at the start", &[([1, 1], 1), ([1, 1], 1)], ""),
+            ("detection has just been enabled", &[([1, 1], 0)], ""),
+            ("its volfiles have just been written", &[([1, 1], 0), ([2, 2], 0)], ""),
             ("one volfile was changed", &[([1, 1], 2), ([1, 1], 2), ([1, 2], 1)], "b"),
             ("its brick was slow", &[([1, 1], 2), ([1, 1], 2), ([1, 2], 2), ([1, 2], 1)], "b"),
             ("both were changed", &[([1, 1], 2), ([1, 1], 2), ([2, 2], 1)], ""),
@@ -108,6 +113,9 @@ mod tests {
     #[test]
     fn reloads_that_do_not_help_become_rare() {
         let mut record = SignerRecord::default();
+        for _ in 0..2 {
+            look(&mut record, [1, 1], 2);
+        }
         let tried = (1..=70).filter(|_| !look(&mut record, [1, 1], 0).is_empty());
         assert_eq!(tried.collect::<Vec<_>>(), [1, 2, 3, 30, 60]);
         let mut after_changes = (2..20).map(|version| look(&mut record, [version; 2], 0));

@@ -90,7 +90,8 @@ fn a_shared_process_that_lacks_an_unknown_signer_is_named() {
     sandbox.end("TERM");
     assert_eq!(sandbox.sh(STOCK).exit, 0);
     sandbox.until("stock has the bricks", SETTLE, |it| {
-        it.gluster("volume status").out.matches(" Y ").count() >= 2
+        let shown = it.gluster("volume status").out;
+        shown.lines().filter(|line| line.starts_with("Brick ") && line.contains(" Y ")).count() == 2
     });
     sandbox.must("volume set a performance.io-thread-count 11");
     await_signers(&sandbox, "a", 11, 1);
