@@ -56,9 +56,11 @@ pub async fn in_other_store(
     view: &View,
     masters: &[String],
 ) -> Vec<String> {
-    let is_meant = |node: &NodeId| masters.contains(&node.to_string());
-    let found = visits_of(host, here, view, is_meant).await.into_iter();
-    found.filter(|found| found.remote.is_some()).map(|found| found.peer.name).collect()
+    // A daemon whose store has no quorum does not answer at once.
+    let found = visits(host, here, view).await.into_iter();
+    let found =
+        found.filter(|it| it.remote.is_some() && masters.contains(&it.peer.node.to_string()));
+    found.map(|found| found.peer.name).collect()
 }
 
 /// Peers whose daemons run with a built-in store.

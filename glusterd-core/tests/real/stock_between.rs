@@ -556,6 +556,27 @@ fn a_former_store_takes_no_changes_beside_the_pool_that_has_begun_anew() {
     writer.end(&field.client);
 }
 
+/// The new store has one master, so the node that is left has no quorum in one of the two rounds.
+#[test]
+fn a_former_store_is_not_forced_beside_a_new_one_without_quorum() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, "volume create a replica 3 node{1,2,3}:/srv/b/a force");
+    field.agree(&NODES).unwrap();
+    field.each(&NODES, |node| field.node(node).end("TERM"));
+    field.each(&[2, 3], |node| field.node(node).sh("rm -r /var/lib/glusterd/coordination"));
+    field.each(&[2, 3], |node| field.start(node));
+    for (down, left) in [(2, 3), (3, 2)] {
+        let set = format!("volume set a user.mark {down}");
+        [down, left].into_iter().for_each(|node| field.must_soon(node, &set));
+        field.kill(down);
+        // The node has noticed the loss of its master when this returns.
+        field.gluster(left, &set);
+        let forced = field.node(1).sh("glusterd coordinator force-new-quorum --yes");
+        assert!(forced.exit == 1 && forced.err.contains(&format!("node{left}")), "{forced:?}");
+        field.start(down);
+    }
+}
+
 /// Two nodes have a store each, and both would let the third one in. Peers are tried in the order of their uuids.
 #[test]
 fn a_node_goes_to_the_one_that_has_its_vote() {
