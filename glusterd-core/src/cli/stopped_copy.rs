@@ -17,6 +17,8 @@ use std::time::Duration;
 
 /// A disk that has failed may never answer.
 const LOOK_BOUND: Duration = Duration::from_secs(3);
+/// A daemon that has just started takes up to three seconds to say which of its bricks run.
+const STATUS_BOUND: Duration = Duration::from_secs(5);
 /// For the files that wait to be healed, which may be many.
 const INDEX_BOUND: Duration = Duration::from_secs(12);
 const TOO_SLOW: &str = "the look at it takes too long";
@@ -54,7 +56,7 @@ async fn warning(cx: &PlanContext<'_>, volume: &Volume, at: usize) -> Option<Str
     if volume.layout.kind == Kind::Distribute {
         return None;
     }
-    let status = within_bound(status_of_sets(cx, volume, &[at])).await;
+    let status = within(STATUS_BOUND, status_of_sets(cx, volume, &[at])).await;
     let status = status.as_ref();
     let (only_copy, in_set) = tokio::join!(
         find_only_copy(cx, volume, status, at),
