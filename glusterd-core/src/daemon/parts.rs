@@ -253,6 +253,7 @@ impl DaemonParts {
             files: self.files.clone(),
             bootstrap_state: self.bootstrap_state.clone(),
             roles: self.local.join_roles.clone(),
+            started: tokio::time::Instant::now(),
         }
     }
 

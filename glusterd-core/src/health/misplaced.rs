@@ -113,7 +113,7 @@ async fn misplaced(
         let is_there = |at: &IpAddr| at.is_loopback() || daemon.addresses.contains(at);
         let is_found = leads_to.is_empty()
             || leads_to.iter().any(is_there)
-            || answers_at(host, client, view.me, (node, name)).await;
+            || answers_at(host, client, (node, name)).await;
         if is_found && !has_bricks {
             return None;
         }
@@ -129,11 +129,10 @@ async fn misplaced(
 async fn answers_at(
     host: &dyn Host,
     client: &dyn MemberClient,
-    me: NodeId,
     (node, name): (NodeId, &str),
 ) -> bool {
     match host.contact(name, daemon_port()).await.address() {
-        Some(at) => client.node_at(me, at).await == Ok(Some(node)),
+        Some(at) => client.node_at(at).await == Ok(Some(node)),
         None => false,
     }
 }

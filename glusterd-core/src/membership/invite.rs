@@ -127,21 +127,29 @@ impl RemoteDaemon {
         me: NodeId,
         here: &CallingEnd,
     ) -> Result<Option<RemoteDaemon>> {
-        RemoteDaemon::look_at(at, me, here).await.map_err(|error| match error {
+        let asked = LookReq { node: me.to_string() };
+        RemoteDaemon::look_at(at, &asked, here).await.map_err(|error| match error {
             CallError::Malformed(why) => Error::none(ErrorKind::Corrupt).because(why),
             error => Error::none(ErrorKind::Unavailable).because(error),
         })
     }
 
-    /// The same with the error of the call.
-    pub(super) async fn look_at(
+    /// The same with the error of the call, for a caller that only needs [`RemoteDaemon::node`]. A daemon that is without its
+    /// coordination service then answers at once.
+    pub(super) async fn identify(
         at: IpAddr,
-        me: NodeId,
+        here: &CallingEnd,
+    ) -> std::result::Result<Option<RemoteDaemon>, CallError> {
+        RemoteDaemon::look_at(at, &LookReq::for_identity(), here).await
+    }
+
+    async fn look_at(
+        at: IpAddr,
+        asked: &LookReq,
         here: &CallingEnd,
     ) -> std::result::Result<Option<RemoteDaemon>, CallError> {
         let client = connect((at, daemon_port()).into(), here).await?;
-        let asked = LookReq { node: me.to_string() }.to_bytes();
-        match client.call(ProgramId::JOIN, JoinProc::LOOK.0, &asked, LOOK).await {
+        match client.call(ProgramId::JOIN, JoinProc::LOOK.0, &asked.to_bytes(), LOOK).await {
             Err(CallError::Refused(_)) => Ok(None),
             answer => Ok(Some(RemoteDaemon { client, at, about: LookRsp::from_bytes(&answer?)? })),
         }

@@ -19,7 +19,7 @@ use coord_api::is_root_port;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// A daemon that has just started may need that long to know its own pool.
 const READY: Duration = Duration::from_secs(5);
@@ -53,11 +53,16 @@ pub struct JoinResponder {
     pub files: Arc<View>,
     pub bootstrap_state: Arc<BootstrapState>,
     pub roles: Arc<JoinRoles>,
+    /// When the daemon began to answer.
+    pub started: Instant,
 }
 
 impl JoinResponder {
-    pub async fn look(&self, _: &LookReq) -> LookRsp {
-        let versioned = settled_view(&self.store, self.own.as_deref()).await;
+    /// Members ask for the identity before each direct question, and these matter most while the coordination service is away. So they
+    /// wait only for a daemon that has just started: its files may be out of date, or be found not to count.
+    pub async fn look(&self, asked: &LookReq) -> LookRsp {
+        let since = if asked.is_for_identity() { self.started } else { Instant::now() };
+        let versioned = settled_view(&self.store, self.own.as_deref(), since).await;
         let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
         LookRsp {
             node: versioned.view.me.to_string(),
@@ -272,7 +277,7 @@ impl JoinResponder {
         }
         let as_guest = || self.roles.take(JoinRole::Guest).ok_or(format!("it {IN_OTHER_PROBE}"));
         let _role = as_guest()?;
-        let versioned = settled_view(&self.store, Some(&**own)).await;
+        let versioned = settled_view(&self.store, Some(&**own), Instant::now()).await;
         // Another invitation may have been followed meanwhile. The node still looks alone then, and would leave that store again.
         as_guest()?;
         if versioned.view.freshness != Freshness::Current || !is_free(&versioned.view) {

@@ -3,7 +3,7 @@
 //! The daemon that is asked knows the caller by its address and a port of root's, and by its certificate where
 //! management is encrypted.
 
-use super::invite::{CallingEnd, RemoteDaemon, cause};
+use super::invite::{CallingEnd, RemoteDaemon};
 use crate::host::{Contact, Host};
 use crate::model::{NodeId, Peer, daemon_port};
 use crate::rpc::join::{AskReq, TextRsp};
@@ -45,7 +45,7 @@ pub trait MemberClient: fmt::Debug + Send + Sync + 'static {
     ) -> Result<String, Unanswered>;
 
     /// Which node is at an address where somebody takes connections. `None`: a daemon that does not say, as stock's.
-    async fn node_at(&self, me: NodeId, at: IpAddr) -> Result<Option<NodeId>, Unanswered>;
+    async fn node_at(&self, at: IpAddr) -> Result<Option<NodeId>, Unanswered>;
 }
 
 /// Calls daemons at their port, by the names that the pool has for them.
@@ -58,18 +58,18 @@ pub struct PeerPort {
 impl PeerPort {
     async fn connect_to(
         &self,
-        (me, here): (NodeId, &CallingEnd),
+        here: &CallingEnd,
         peer: NodeId,
         name: &str,
     ) -> Result<RemoteDaemon, Unanswered> {
         let Contact::Accepted(address) = self.host.contact(name, daemon_port()).await else {
             return Err(Unanswered::Away);
         };
-        match RemoteDaemon::connect_to(address, me, here).await {
+        match RemoteDaemon::identify(address, here).await {
             Ok(Some(found)) if found.node() == Some(peer) => Ok(found),
             Ok(Some(_)) => Err(Unanswered::Failed(format!("another node is at {name}"))),
             Ok(None) => Err(Unanswered::Failed(ANSWERS_NO_MEMBER.to_owned())),
-            Err(error) => Err(Unanswered::Failed(cause(&error))),
+            Err(error) => Err(Unanswered::Failed(error.to_string())),
         }
     }
 
@@ -79,7 +79,7 @@ impl PeerPort {
             return Err(Unanswered::Failed("no name of it is known".to_owned()));
         }
         let here = self.here.known_as_in(view);
-        let way = |name| Box::pin(self.connect_to((view.me, &here), peer.id, name));
+        let way = |name| Box::pin(self.connect_to(&here, peer.id, name));
         let ways = peer.hostnames.iter().map(String::as_str).map(way);
         select_ok(ways).await.map(|(found, _)| found)
     }
@@ -115,8 +115,8 @@ impl MemberClient for PeerPort {
         }
     }
 
-    async fn node_at(&self, me: NodeId, at: IpAddr) -> Result<Option<NodeId>, Unanswered> {
-        let found = RemoteDaemon::look_at(at, me, &self.here).await;
+    async fn node_at(&self, at: IpAddr) -> Result<Option<NodeId>, Unanswered> {
+        let found = RemoteDaemon::identify(at, &self.here).await;
         let found = found.map_err(|error| match (error, &self.here.tls) {
             (CallError::Connect(why), Some(tls)) if tls.may_fail_for_dates(&why) => {
                 Unanswered::Untrusted(why.to_string())

@@ -149,10 +149,14 @@ async fn settle_alone(store: &Store, own: &dyn OwnStore) -> coord_api::Result<Po
     Ok(pool)
 }
 
-/// The view, once it is that of this node's own pool; after five seconds, the view as it is. A node that was detached first goes to a new
+/// The view, once it is that of this node's own pool; five seconds after `since`, the view as it is. A node that was detached first goes to a new
 /// store, and begins a new pool there if it was down meanwhile: its view is out of date for a moment after each step.
-pub async fn settled_view(store: &Store, own: Option<&dyn OwnStore>) -> VersionedView {
-    let until = Instant::now() + SETTLING;
+pub async fn settled_view(
+    store: &Store,
+    own: Option<&dyn OwnStore>,
+    since: Instant,
+) -> VersionedView {
+    let until = since + SETTLING;
     loop {
         // In this order, each look finds a step that the one before it has missed.
         let versioned = store.followed().borrow().clone();

@@ -118,7 +118,7 @@ async fn count(
     let view = store.view();
     let dials: Vec<_> = view
         .others()
-        .map(|peer| contact(ways.clone(), counted.answerers.clone(), view.me, peer.clone()))
+        .map(|peer| contact(ways.clone(), counted.answerers.clone(), peer.clone()))
         .collect();
     let found = stream::iter(dials).buffer_unordered(DIALS_MAX).collect::<BTreeMap<_, _>>().await;
     // The last count stands: this node's own shortage says nothing of the others.
@@ -138,9 +138,8 @@ async fn count(
 /// Tries the members that were out of reach until each answers; never completes. If this node was the one that was cut off,
 /// they take no new session, and only an answer shows that their old one is in use.
 async fn confirm(store: &Store, ways: &Ways, answerers: &Arc<Answerers>, mut missed: Vec<Peer>) {
-    let me = store.view().me;
     loop {
-        let dial = |peer| contact(ways.clone(), answerers.clone(), me, peer);
+        let dial = |peer| contact(ways.clone(), answerers.clone(), peer);
         let dials: Vec<_> = missed.iter().cloned().map(dial).collect();
         let mut dials = stream::iter(dials).buffer_unordered(DIALS_MAX);
         while let Some((node, contact)) = dials.next().await {
@@ -154,30 +153,20 @@ async fn confirm(store: &Store, ways: &Ways, answerers: &Arc<Answerers>, mut mis
 }
 
 /// The best of what became of all the peer's names.
-async fn contact(
-    ways: Ways,
-    answerers: Arc<Answerers>,
-    me: NodeId,
-    peer: Peer,
-) -> (NodeId, Contact) {
+async fn contact(ways: Ways, answerers: Arc<Answerers>, peer: Peer) -> (NodeId, Contact) {
     let dials = peer.hostnames.iter().map(|name| ways.host.contact(name, daemon_port()));
-    let as_before = at_former_address(&ways, &answerers, me, &peer);
+    let as_before = at_former_address(&ways, &answerers, &peer);
     let (found, as_before) = tokio::join!(join_all(dials), as_before);
-    let found = found.into_iter().map(|it| answerers.judge(&ways.member_client, me, peer.id, it));
+    let found = found.into_iter().map(|it| answerers.judge(&ways.member_client, peer.id, it));
     (peer.id, found.chain(as_before).max().unwrap_or(Contact::Silent))
 }
 
 /// A name service that gives wrong answers must not end bricks. Anybody may have a former address by now, so only the member's uuid
-/// counts there. A daemon without the coordination service takes five seconds to say it.
-async fn at_former_address(
-    ways: &Ways,
-    answerers: &Answerers,
-    me: NodeId,
-    peer: &Peer,
-) -> Option<Contact> {
+/// counts there. A daemon that has just started, or is of a former build, may take five seconds to say it.
+async fn at_former_address(ways: &Ways, answerers: &Answerers, peer: &Peer) -> Option<Contact> {
     let ask = async |at: IpAddr| {
         ways.host.contact(&at.to_string(), daemon_port()).await.address()?;
-        match ways.member_client.node_at(me, at).await {
+        match ways.member_client.node_at(at).await {
             Ok(node) => (node == Some(peer.id)).then_some(Contact::Accepted(at)),
             Err(Unanswered::Untrusted(why)) => Some(answerers.note_untrusted(peer.id, at, &why)),
             Err(_) => None,
@@ -213,7 +202,6 @@ impl Answerers {
     fn judge(
         self: &Arc<Answerers>,
         client: &Arc<dyn MemberClient>,
-        me: NodeId,
         peer: NodeId,
         contact: Contact,
     ) -> Contact {
@@ -226,7 +214,7 @@ impl Answerers {
             all.insert((peer, at), Answerer { asked, ..meanwhile });
             let (answerers, client) = (self.clone(), client.clone());
             tokio::spawn(async move {
-                let answerer = meanwhile.ask_again(&*client, me, peer, at).await;
+                let answerer = meanwhile.ask_again(&*client, peer, at).await;
                 answerers.0.lock().insert((peer, at), answerer);
             });
         }
@@ -265,15 +253,9 @@ impl Answerer {
         if self.found == Contact::Refused && !self.is_untrusted { PAUSE } else { ASK_AGAIN }
     }
 
-    async fn ask_again(
-        self,
-        client: &dyn MemberClient,
-        me: NodeId,
-        peer: NodeId,
-        at: IpAddr,
-    ) -> Answerer {
+    async fn ask_again(self, client: &dyn MemberClient, peer: NodeId, at: IpAddr) -> Answerer {
         let begun = Instant::now();
-        let said = client.node_at(me, at).await;
+        let said = client.node_at(at).await;
         let found = match &said {
             Ok(node) if node.is_none_or(|node| node == peer) => Contact::Accepted(at),
             Ok(_) => Contact::Silent,
@@ -359,7 +341,7 @@ mod tests {
             Err(Unanswered::Away)
         }
 
-        async fn node_at(&self, _: NodeId, _: IpAddr) -> Result<Option<NodeId>, Unanswered> {
+        async fn node_at(&self, _: IpAddr) -> Result<Option<NodeId>, Unanswered> {
             tokio::time::sleep(self.1).await;
             self.0.clone()
         }
@@ -367,13 +349,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn another_one_at_a_members_address_is_not_that_member() {
-        let (me, peer) = (NodeId::fresh(), NodeId::fresh());
+        let peer = NodeId::fresh();
         let accepted = Contact::Accepted([192, 0, 2, 1].into());
         let check = async |says, after_s, want| {
             let says = Says(says, Duration::from_secs(after_s));
             let (answerers, client) = (Arc::new(Answerers::default()), Arc::new(says));
             let client: Arc<dyn MemberClient> = client;
-            let judge = || answerers.judge(&client, me, peer, accepted);
+            let judge = || answerers.judge(&client, peer, accepted);
             assert_eq!(judge(), accepted, "nobody has been asked yet");
             tokio::time::sleep(ASK_AGAIN - PAUSE).await;
             assert_eq!(judge(), want);
@@ -395,7 +377,7 @@ mod tests {
             for count in 0..failures + 2 {
                 let says = if count < failures { Err(Unanswered::Away) } else { Ok(Some(OTHER)) };
                 let client: Arc<dyn MemberClient> = Arc::new(Says(says, PAUSE / 100));
-                found = answerers.judge(&client, ME, OTHER, accepted);
+                found = answerers.judge(&client, OTHER, accepted);
                 sleep(PAUSE).await;
             }
             found
@@ -447,7 +429,7 @@ mod tests {
             members.note_resolved(peer.hostnames[0].clone(), &[[192, 0, 2, last].into()]);
         }
         let ways = Ways { host, member_client: Arc::new(says), members };
-        contact(ways, answerers.clone(), ME, peer).await.1
+        contact(ways, answerers.clone(), peer).await.1
     }
 
     #[tokio::test(start_paused = true)]

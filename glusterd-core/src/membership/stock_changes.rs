@@ -37,7 +37,7 @@ pub async fn hold_for_stock_changes(
                 // Each question is a line in the log of stock's daemon.
                 continue;
             }
-            let has_ours = runs_ours(&*client, &known, view.me, *node, told.at).await;
+            let has_ours = runs_ours(&*client, &known, *node, told.at).await;
             // The last session of a node that was exchanged may not have ended yet.
             let uses_service =
                 view.alive.contains(node) && (has_ours || !store.stock_members.is_connected(*node));
@@ -69,7 +69,7 @@ pub async fn confirm_stock_members(
         doubtful.retain(|node, _| view.alive.contains(node));
         let mut exchanged = BTreeSet::new();
         for (node, at) in &doubtful {
-            if !runs_ours(&*client, &known, view.me, *node, *at).await {
+            if !runs_ours(&*client, &known, *node, *at).await {
                 exchanged.insert(*node);
             }
         }
@@ -86,18 +86,11 @@ pub async fn confirm_stock_members(
 }
 
 /// `at`: the address from which somebody has spoken as the member. A user can choose one at which its daemon does not listen.
-async fn runs_ours(
-    client: &dyn MemberClient,
-    known: &Members,
-    me: NodeId,
-    member: NodeId,
-    at: IpAddr,
-) -> bool {
-    if matches!(client.node_at(me, at).await, Ok(Some(_))) {
+async fn runs_ours(client: &dyn MemberClient, known: &Members, member: NodeId, at: IpAddr) -> bool {
+    if matches!(client.node_at(at).await, Ok(Some(_))) {
         return true;
     }
-    let found =
-        join_all(known.other_addresses(at).into_iter().map(|at| client.node_at(me, at))).await;
+    let found = join_all(known.other_addresses(at).into_iter().map(|at| client.node_at(at))).await;
     found.iter().any(|it| matches!(it, Ok(Some(node)) if *node == member))
 }
 

@@ -11,10 +11,10 @@ use futures_util::future::join_all;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-/// A daemon that does not reach the coordination service waits five seconds for it before it says who it is.
+/// A daemon that has just started, or is of a former build, waits up to five seconds for the coordination service before it says who it is.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// A daemon that has started, or has seen the service come back, has a session sooner.
-const SESSION_TIMEOUT: Duration = Duration::from_secs(4);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(9);
 /// For a daemon that has just started to compare its files. One that takes longer counts as held.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(12);
 const PAUSE: Duration = Duration::from_millis(200);

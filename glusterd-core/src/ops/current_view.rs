@@ -33,7 +33,7 @@ impl Engine {
         else {
             return Ok(versioned);
         };
-        settled_view(&self.store, Some(own)).await;
+        settled_view(&self.store, Some(own), Instant::now()).await;
         if own.was_removed() {
             return Err(not_ready());
         }

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 /// A member that lacks a change after this time is named.
 const LAG_MAX: Duration = Duration::from_secs(20);
-/// Such a member answers late: it tries the coordination service first.
+/// Such a member answers late if it is of a former build: it tries the coordination service first.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 /// Members that are asked at a time.
 const LOOKS_MAX: usize = 16;

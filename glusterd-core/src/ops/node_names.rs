@@ -55,7 +55,7 @@ impl LocalNode {
         else {
             return Ok(());
         };
-        match self.node_at(view.me, at).await {
+        match self.node_at(at).await {
             Some(found) if view.peers_called(name).all(|peer| peer.id != found) => {
                 Err(Refusal::staged(name_of_other(name, member, found)))
             }
@@ -81,7 +81,7 @@ impl LocalNode {
         };
         // The daemon's own word comes first: an announcement may be that of a daemon that has ended, or of another
         // machine with the same address on a network of its own.
-        if let Some(node) = self.node_at(me, at).await {
+        if let Some(node) = self.node_at(at).await {
             return Ok(node.to_string());
         }
         match membership::registered_at(self.store.coordinator(), &addresses).await.as_deref() {
@@ -91,8 +91,8 @@ impl LocalNode {
     }
 
     /// Who the daemon at an address says it is.
-    pub(super) async fn node_at(&self, me: NodeId, at: IpAddr) -> Option<NodeId> {
-        self.member_client.node_at(me, at).await.ok()?.filter(|node| !node.0.is_nil())
+    pub(super) async fn node_at(&self, at: IpAddr) -> Option<NodeId> {
+        self.member_client.node_at(at).await.ok()?.filter(|node| !node.0.is_nil())
     }
 
     pub(super) async fn is_bound_to(&self, name: &str, addresses: &[IpAddr]) -> bool {

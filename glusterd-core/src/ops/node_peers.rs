@@ -136,7 +136,7 @@ impl LocalNode {
         at: IpAddr,
         addresses: &[IpAddr],
     ) -> coord_api::Result<Vec<FoundDaemon>> {
-        let Some(node) = self.node_at(self.store.view().me, at).await else {
+        let Some(node) = self.node_at(at).await else {
             return look(&self.store, addresses).await;
         };
         let until = Instant::now() + ANNOUNCEMENT;

@@ -96,6 +96,17 @@ xdr_struct! {
     pub struct TextRsp { op_ret: i32, op_errstr: String, text: String }
 }
 
+impl LookReq {
+    /// Of LOOK by a caller that only needs to know which node answers. It has no uuid, which former builds do not read either.
+    pub fn for_identity() -> LookReq {
+        LookReq { node: String::new() }
+    }
+
+    pub fn is_for_identity(&self) -> bool {
+        self.node.is_empty()
+    }
+}
+
 impl BeginReq {
     pub fn new(is_confirmed: bool, is_forced: bool) -> BeginReq {
         BeginReq { yes: u32::from(is_confirmed) + u32::from(is_confirmed && is_forced) }

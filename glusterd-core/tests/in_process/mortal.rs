@@ -50,7 +50,7 @@ impl MemberClient for NoPeers {
         Err(Unanswered::Away)
     }
 
-    async fn node_at(&self, _: NodeId, _: IpAddr) -> Result<Option<NodeId>, Unanswered> {
+    async fn node_at(&self, _: IpAddr) -> Result<Option<NodeId>, Unanswered> {
         Ok(None)
     }
 }

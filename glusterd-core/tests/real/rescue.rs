@@ -351,6 +351,28 @@ fn a_member_without_its_store_follows_no_stranger_while_another_member_runs() {
     assert!(!field.gluster(4, "volume list").out.contains("v\n"));
 }
 
+/// A site's power returns, and its coordination service does not. The member that knows of the change starts last.
+#[test]
+fn a_node_hears_of_a_missed_change_from_a_later_member_without_the_service() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    field.must(1, "volume create v node3:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.cut_power(3);
+    field.until("node3 is missed", SETTLE, |field| field.connected(1) == 1);
+    field.must(1, "volume set v features.shard on");
+    field.cut_off_service();
+    field.each(&[1, 2], |node| field.cut_power(node));
+    field.start(3);
+    // Nobody can tell node3 of the change yet.
+    field.must_mount("mount -t glusterfs node3:/v /mnt/m && umount /mnt/m");
+    field.start(1);
+    field.until("node3 hands out the former volfile no more", SETTLE, |field| {
+        field.client.sh("mount -t glusterfs node3:/v /mnt/m && umount /mnt/m").exit != 0
+    });
+    let log = field.node(3).read("/var/log/glusterfs/glusterd.log");
+    assert!(log.contains("has a later version of v with another features.shard"), "{log}");
+}
+
 /// node1 was the only master. It comes back with its store, after the pool has begun anew and has replaced its brick.
 #[test]
 fn a_master_that_returns_to_a_pool_begun_anew_serves_no_replaced_brick() {
