@@ -6,11 +6,12 @@ use super::apart_hold::ApartHold;
 use super::invite::{BegunApart, CallingEnd};
 use super::missing::{Presence, reason};
 use super::own_store::OwnStore;
-use super::visit::{Visited, visits, visits_of};
+use super::visit::{Visited, visit_of, visits, visits_of};
 use crate::host::Host;
 use crate::model::NodeId;
 use crate::store::{Freshness, HoldCause, Store, View};
 use coord_api::Health;
+use futures_util::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -56,11 +57,11 @@ pub async fn in_other_store(
     view: &View,
     masters: &[String],
 ) -> Vec<String> {
-    // A daemon whose store has no quorum does not answer at once.
-    let found = visits(host, here, view).await.into_iter();
-    let found =
-        found.filter(|it| it.remote.is_some() && masters.contains(&it.peer.node.to_string()));
-    found.map(|found| found.peer.name).collect()
+    // Each is waited for: a daemon whose store has no quorum does not answer at once.
+    let masters = masters.iter().filter_map(|uuid| NodeId::parse(uuid));
+    let found = join_all(masters.map(|node| visit_of(host, here, view, node))).await;
+    let running = found.into_iter().flatten().filter(|found| found.remote.is_some());
+    running.map(|found| found.peer.name).collect()
 }
 
 /// Peers whose daemons run with a built-in store.
