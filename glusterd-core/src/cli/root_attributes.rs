@@ -26,7 +26,7 @@ pub async fn copy_root_attributes(
     let attributes = match of_oldest_set(cx, volume).await {
         Ok(Some(attributes)) => attributes,
         Ok(None) => return beside_former_build(volume, force),
-        // A volume whose bricks are lost keeps its snapshots only if it gets another brick.
+        // Otherwise a lost node or disk could be given up only by deleting the volume, and its snapshots before that.
         Err(_) if force && !volume.is_started() => {
             tracing::warn!(volume = %volume.name, "{MAY_LACK}");
             return Ok(());

@@ -135,7 +135,7 @@ impl RemoteDaemon {
     }
 
     /// The same with the error of the call, for a caller that only needs [`RemoteDaemon::node`]. A daemon that is without its
-    /// coordination service then answers at once.
+    /// coordination service then answers at once, but for the first five seconds after its start.
     pub(super) async fn identify(
         at: IpAddr,
         here: &CallingEnd,

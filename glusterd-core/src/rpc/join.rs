@@ -53,7 +53,8 @@ impl JoinProc {
 
 xdr_struct! {
     /// `node`: the uuid of who asks. Of LOOK; of REQUEST_INVITATION, by which a member that has lost its store asks to
-    /// be fetched; of VOTE, by which a node asks to begin the pool; of GIVE_BACK_VOTE, VOLUMES and AUTHORITIES.
+    /// be fetched; of VOTE, by which a node asks to begin the pool; of GIVE_BACK_VOTE, VOLUMES and AUTHORITIES. It is empty in
+    /// [`LookReq::for_identity`].
     pub struct LookReq { node: String }
 
     /// `ready`, `invitable`: 1 for yes. A node that is not invitable uses another service than the built-in store, and is ready
