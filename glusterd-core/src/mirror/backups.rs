@@ -103,12 +103,13 @@ impl FolderTimes {
     }
 
     /// At its start stock's daemon writes `quota.cksum`, and the `info` of a started volume, again; it leaves `quota.conf` alone, and
-    /// the volfiles but for an upgrade. This daemon keeps no `quota.cksum` while quota is off. A copy without times writes all files at about the same time.
+    /// the volfiles but for an upgrade. This daemon keeps no `quota.cksum` while quota is off. A copy without times writes all files at about the same time,
+    /// and none before the note.
     ///
     /// Source: seen on 10.3 and 11.1.
     fn show_start_of_stock(self, noted: i64, has_quota: bool) -> bool {
         let mut left_alone = [self.quota_conf, self.latest_volfile].into_iter().flatten();
-        let is_copy = has_quota && !left_alone.any(|it| is_later(self.info, it));
+        let is_copy = has_quota && !left_alone.any(|it| it < noted || is_later(self.info, it));
         self.info > noted && self.quota_cksum.is_some_and(|it| it > noted) && !is_copy
     }
 }
@@ -309,6 +310,15 @@ mod tests {
         let cases = [
             ("a start", 90_000, Some(89_900), 5_000, false, true),
             ("a start with quota", 90_000, Some(89_900), 5_000, true, true),
+            ("the same right after the last change", 50_300, Some(50_200), 49_900, true, true),
+            (
+                "a copy of all right after the last change",
+                50_300,
+                Some(50_200),
+                50_100,
+                true,
+                false,
+            ),
             ("a start, and volfiles made anew", 90_000, Some(89_900), 95_000, false, true),
             ("a copy of info alone", 90_000, None, 5_000, false, false),
             ("the same with quota", 90_000, Some(5_000), 5_000, true, false),
