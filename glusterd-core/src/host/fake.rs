@@ -256,6 +256,10 @@ impl Host for FakeHost {
         Vec::new()
     }
 
+    fn has_pid(&self, pid: i32) -> bool {
+        self.state.lock().processes.contains_key(&pid)
+    }
+
     fn port_is_free(&self, port: u16) -> bool {
         !self.state.lock().ports.contains(&port)
     }

@@ -40,6 +40,11 @@ pub(super) async fn is_same_folder(one: &str, other: &str) -> io::Result<bool> {
     Ok((one.dev(), one.ino()) == (other.dev(), other.ino()))
 }
 
+pub(super) fn unmount_lazily(path: &str) -> io::Result<()> {
+    use rustix::mount::{UnmountFlags, unmount};
+    Ok(unmount(path, UnmountFlags::DETACH | UnmountFlags::NOFOLLOW)?)
+}
+
 /// Follows no link at the end of the path.
 pub(super) fn xattr(path: &str, name: &str) -> io::Result<Vec<u8>> {
     let mut value = vec![0; XATTR_BYTES_MAX];

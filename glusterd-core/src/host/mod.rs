@@ -239,6 +239,9 @@ pub trait Host: BrickFiles + fmt::Debug + Send + Sync + 'static {
     /// `false`: there was nothing to signal.
     async fn signal(&self, target: &ProcessRef, signal: Signal) -> io::Result<bool>;
 
+    /// Whether any process has this number, if only a zombie. Never waits.
+    fn has_pid(&self, pid: i32) -> bool;
+
     /// Waits until `target` has ended, `bound` at most (`None`: as long as it takes). `true`: ended.
     async fn exited(&self, target: &ProcessRef, bound: Option<Duration>) -> bool;
 

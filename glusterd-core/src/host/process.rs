@@ -8,7 +8,9 @@
 use super::own_task::in_own_task;
 use super::proc_files::read_start;
 use super::shortage::ResourceShortage;
-use rustix::process::{Pid, PidfdFlags, kill_process, pidfd_open, pidfd_send_signal};
+use rustix::process::{
+    Pid, PidfdFlags, kill_process, pidfd_open, pidfd_send_signal, test_kill_process,
+};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::process::Stdio;
@@ -168,6 +170,10 @@ pub(super) fn look_by_pid_file(pid_file: &str) -> Result<Option<Process>, Resour
     let text = read_start(pid_file, PID_FILE_MAX)?;
     let word = str::from_utf8(&text).ok().and_then(|it| it.split_ascii_whitespace().next());
     word.and_then(|it| it.parse().ok()).filter(|pid| *pid > 1).map_or(Ok(None), look)
+}
+
+pub(super) fn has_pid(pid: i32) -> bool {
+    Pid::from_raw(pid).is_some_and(|pid| test_kill_process(pid) != Err(rustix::io::Errno::SRCH))
 }
 
 /// Whether the number is still that of `target`.

@@ -12,12 +12,10 @@ use super::folders_of_root::{make_folder_of_root, renew_folder_of_root};
 use super::fs::RealFs;
 use super::fs_detail::FsLooks;
 use super::proc_files::open_paths;
-use super::process;
-use super::process_group;
 use super::shortage::{outlast_shortage, outlast_shortage_of, unless_short};
 use super::{
     BrickUsage, Command, Contact, Dirs, Exit, FsDetail, HookRun, Host, OperatorEvent, Process,
-    ProcessRef, ProcessUsage, Signal, SnapshotDriver,
+    ProcessRef, ProcessUsage, Signal, SnapshotDriver, process, process_group,
 };
 use async_trait::async_trait;
 use std::future::ready;
@@ -248,6 +246,10 @@ impl Host for RealHost {
         outlast_shortage(super::client_mounts::client_mounts).await
     }
 
+    fn has_pid(&self, pid: i32) -> bool {
+        process::has_pid(pid)
+    }
+
     fn port_is_free(&self, port: u16) -> bool {
         super::port_reservation::is_free(port)
     }
@@ -304,8 +306,7 @@ impl Host for RealHost {
 
     async fn unmount_lazily(&self, path: &str) -> io::Result<()> {
         let path = path.to_owned();
-        let flags = rustix::mount::UnmountFlags::DETACH | rustix::mount::UnmountFlags::NOFOLLOW;
-        blocking(move || Ok(rustix::mount::unmount(path, flags)?)).await
+        blocking(move || files::unmount_lazily(&path)).await
     }
 
     async fn check_dir(&self, path: &str) -> io::Result<()> {

@@ -259,10 +259,10 @@ impl Supervisor {
         &self.ports
     }
 
-    /// The running process of one brick.
+    /// The running process of one brick. The kernel is asked too, since a daemon that was frozen gets requests before it has noted an end.
     pub fn brick(&self, volume: &VolumeName, path: &str) -> Option<Running> {
-        let bricks = self.bricks.lock();
-        bricks.get(&BrickKey::new(volume, path))?.state.running().cloned()
+        let noted = self.bricks.lock().get(&BrickKey::new(volume, path))?.state.running().cloned();
+        noted.filter(|process| self.host.has_pid(process.pid))
     }
 
     /// Waits up to three seconds while this node has bricks of the volume that it expects, and has neither found nor tried to start yet.

@@ -147,6 +147,15 @@ async fn a_brick_that_dies_stays_dead_until_a_forced_start() {
     assert_eq!(node.running(), ["v:/bricks/a"]);
 }
 
+/// No other task of the test runs between the two last lines.
+#[tokio::test]
+async fn a_dead_brick_does_not_pass_for_running_before_its_end_is_noted() {
+    let node = SupervisedNode::new(vec![volume("v", &["/bricks/a"])]).await;
+    node.converge().await;
+    node.host.kill(node.pid("v", "/bricks/a"));
+    assert_eq!(node.supervisor.brick(&name("v"), "/bricks/a"), None);
+}
+
 /// A brick whose disk is not there yet when the daemon starts.
 #[tokio::test(start_paused = true)]
 async fn a_brick_that_has_not_come_up_is_tried_again() {

@@ -128,6 +128,7 @@ macro_rules! through {
         impl Host for MortalHost {
             fn dirs(&self) -> &Dirs { &self.dirs }
             fn port_is_free(&self, port: u16) -> bool { self.host.port_is_free(port) }
+            fn has_pid(&self, pid: i32) -> bool { self.host.has_pid(pid) }
             fn random(&self) -> u64 { self.host.random() }
             fn unix_time_s(&self) -> u64 { self.host.unix_time_s() }
             fn tell_operators(&self, event: &OperatorEvent) { self.host.tell_operators(event) }
