@@ -14,6 +14,7 @@ use crate::host::TOO_MANY_UNHEALED;
 use crate::model::{Brick, Kind, Refusal, Volume};
 use crate::ops::{FindUnhealed, GetBrickRoot, LocateHosts, NodeError, PlanContext, RetireBrick};
 use std::time::Duration;
+use tokio::time::timeout;
 
 /// A disk that has failed may never answer.
 const LOOK_BOUND: Duration = Duration::from_secs(3);
@@ -22,8 +23,8 @@ const STATUS_BOUND: Duration = Duration::from_secs(5);
 /// For the files that wait to be healed, which may be many.
 const INDEX_BOUND: Duration = Duration::from_secs(12);
 const TOO_SLOW: &str = "the look at it takes too long";
-/// The look at the quorum waits for mounts that come back, and for a thin arbiter whose machine is off.
-const QUORUM_BOUND: Duration = Duration::from_secs(12);
+/// The looks at the set wait for mounts that come back, and for a thin arbiter whose machine is off.
+const SET_BOUND: Duration = Duration::from_secs(12);
 
 /// For the brick at position `at`.
 ///
@@ -66,8 +67,8 @@ async fn warning(cx: &PlanContext<'_>, volume: &Volume, at: usize) -> Option<Str
     (!harm.is_empty()).then(|| format!("{harm}. To stop it all the same, give this command again"))
 }
 
-/// Sentences on what the set would lack. `status`: `None` if the bricks were slow to answer. They are asked again then, since a node that
-/// is slow may have a brick that is down.
+/// Sentences on what the set would lack, or that this is not known. `status`: `None` if the bricks were slow to answer. They are asked again
+/// then, since a node that is slow may have a brick that is down.
 async fn find_harm_to_set(
     cx: &PlanContext<'_>,
     volume: &Volume,
@@ -76,22 +77,48 @@ async fn find_harm_to_set(
 ) -> Vec<String> {
     let late = match status {
         Some(_) => None,
-        None => within(QUORUM_BOUND, status_of_sets(cx, volume, &[at])).await,
+        None => within(SET_BOUND, status_of_sets(cx, volume, &[at])).await,
     };
-    let Some(status) = status.or(late.as_ref()) else { return Vec::new() };
+    let (status, brick) = (status.or(late.as_ref()), &volume.bricks[at]);
+    let (mut harm, is_known) = match status {
+        Some(status) => look_at_set(cx, volume, status, at).await,
+        None => (Vec::new(), false),
+    };
+    if !is_known && !has_failed_disk(cx, volume, status, brick, TOO_SLOW).await {
+        harm.push(format!(
+            "Mounts may fail without brick {}: a node or a brick of its set is slow to answer. 'glusterd health' tells what is wrong there",
+            brick.spec()
+        ));
+    }
+    harm
+}
+
+/// Sentences on what the set would lack, and whether all looks have ended in time.
+async fn look_at_set(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    status: &PoolStatus,
+    at: usize,
+) -> (Vec<String>, bool) {
     let corrupted = async {
-        let (_, harm) = within_bound(find_last_intact(cx, volume, status, &[at])).await??;
-        Some(harm)
+        match find_last_intact(cx, volume, status, &[at]).await {
+            Ok(found) => found.map(|(_, harm)| harm),
+            Err(refusal) => {
+                tracing::warn!(
+                    why = refusal.text,
+                    "it is not known whether corrupted files need the brick"
+                );
+                None
+            }
+        }
     };
-    let quorum = async {
-        let look = find_lost_quorum(cx, volume, status, at);
-        within(QUORUM_BOUND, async { Ok::<_, Refusal>(look.await) }).await?
-    };
-    let thin_arbiter = async {
-        let look = find_silent_thin_arbiter(cx, volume, status, &volume.bricks[at]);
-        within(QUORUM_BOUND, async { Ok::<_, Refusal>(look.await) }).await?
-    };
-    <[_; 3]>::from(tokio::join!(corrupted, thin_arbiter, quorum)).into_iter().flatten().collect()
+    let looks = <[_; 3]>::from(tokio::join!(
+        timeout(SET_BOUND, corrupted),
+        timeout(SET_BOUND, find_silent_thin_arbiter(cx, volume, status, &volume.bricks[at])),
+        timeout(SET_BOUND, find_lost_quorum(cx, volume, status, at))
+    ));
+    let is_known = looks.iter().all(Result::is_ok);
+    (looks.into_iter().flatten().flatten().collect(), is_known)
 }
 
 /// Sentences that name a file which waits to be healed from this brick alone, or say that there may be one. `status`: `None` if the bricks have not answered.
@@ -108,7 +135,7 @@ async fn find_only_copy(
             _ => unhealed_file(cx, volume, status, at).await.map_err(|it| it.text().to_owned()),
         }
     };
-    let found = tokio::time::timeout(INDEX_BOUND, look).await;
+    let found = timeout(INDEX_BOUND, look).await;
     let harm = match found.unwrap_or_else(|_| Err(TOO_SLOW.to_owned())) {
         Ok(gfid) => format!("has files that no other brick serves in full, as <gfid:{}>", gfid?),
         Err(why) if has_failed_disk(cx, volume, status, brick, &why).await => {
@@ -186,7 +213,7 @@ async fn within_bound<T, E>(look: impl Future<Output = Result<T, E>>) -> Option<
 
 /// `None`: the look has failed, or took too long, which the log says.
 async fn within<T, E>(bound: Duration, look: impl Future<Output = Result<T, E>>) -> Option<T> {
-    let found = tokio::time::timeout(bound, look).await.ok().and_then(Result::ok);
+    let found = timeout(bound, look).await.ok().and_then(Result::ok);
     if found.is_none() {
         tracing::warn!(
             "a look at the bricks has failed or took too long: reset-brick may stop a brick that is needed for healing"

@@ -338,8 +338,24 @@ fn a_brick_is_not_stopped_unwarned_beside_a_node_that_is_slow_to_answer() {
         scope.spawn(|| must(slow, "sleep 21; pkill -CONT -x glusterd"));
         field.gluster(1, "volume reset-brick v node1:/srv/b/v start")
     });
-    assert!(said.err.contains("its set has no quorum"), "{said:?}");
+    assert!(said.err.contains("its set has no quorum"), "{said:?}\n{}", field.node(1).log_tail());
     assert_eq!(brick_processes(field.node(1)), ran);
+}
+
+/// The daemon is frozen for longer than all looks wait together, and keeps its session.
+#[test]
+fn a_brick_is_not_stopped_unwarned_beside_a_node_that_does_not_answer() {
+    let field = Field::pool(Plan { session_ttl_s: 60, ..Plan::of(Backend::Etcd, 3) }, 3);
+    field.must(1, "volume create v replica 3 node{1,2,3}:/srv/b/v force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    let (writer, ran) = (Writer::begin(&field.client), brick_processes(field.node(1)));
+    must(field.node(3), "pkill -STOP -x glusterd; pkill -KILL -x glusterfsd");
+    let said = field.gluster(1, "volume reset-brick v node1:/srv/b/v start");
+    must(field.node(3), "pkill -CONT -x glusterd");
+    assert!(said.err.contains("give this command again"), "{said:?}");
+    assert_eq!(brick_processes(field.node(1)), ran);
+    writer.end(&field.client);
 }
 
 /// Healing finds the old brick whole, and forgets what was noted for the new one. That takes a run of it in the moment of the commit, so
