@@ -15,7 +15,7 @@ use uuid::Uuid;
 /// Compares the folders of the oldest set that leaves with those of the oldest one that stays. What cannot be compared in ten seconds passes.
 ///
 /// # Errors
-/// A folder has an attribute that no brick of the set which stays has, or a node stops responding.
+/// A folder has an attribute that no brick of the set which stays has, or that set's nodes are away or stop responding.
 pub async fn refuse_lost_attributes(
     cx: &PlanContext<'_>,
     volume: &Volume,
@@ -28,12 +28,16 @@ pub async fn refuse_lost_attributes(
     let Some(source) = healed_copy(cx, volume, &reachable(cx, volume, source)).await? else {
         return Ok(());
     };
-    let (staying, mut listing) = (reachable(cx, volume, staying), BrickListing::of(source));
+    let (mut asked, mut listing) = (reachable(cx, volume, staying), BrickListing::of(source));
     while let Some(page) = listing.next_page(cx).await? {
         let folders = that_count(volume, page);
-        if !folders.is_empty()
-            && let Some(attribute) = lacked_by_all(cx, &staying, &folders).await?
-        {
+        if folders.is_empty() {
+            continue;
+        }
+        if asked.is_empty() {
+            return Err(uncompared(&volume.bricks[staying * volume.layout.leaf()]));
+        }
+        if let Some(attribute) = lacked_by_all(cx, &mut listing, &mut asked, &folders).await? {
             return Err(refusal(volume, source, &attribute));
         }
     }
@@ -57,28 +61,40 @@ fn that_count(volume: &Volume, mut entries: Vec<BrickEntry>) -> Vec<BrickEntry> 
     entries
 }
 
-/// One copy may be behind, and is healed later.
+/// One copy may be behind, and is healed later. A silent one is taken out of `set`.
 async fn lacked_by_all(
     cx: &PlanContext<'_>,
-    set: &[&Brick],
+    listing: &mut BrickListing<'_>,
+    set: &mut Vec<&Brick>,
     folders: &[BrickEntry],
 ) -> Result<Option<String>, Refusal> {
-    let (mut found, mut silent) = (None, None);
-    for brick in set {
+    let (mut found, mut silence) = (None, None);
+    for brick in set.clone() {
         let look = FindLackingAttribute { path: brick.path.clone(), folders: folders.to_vec() };
         match cx.ask(brick.node, look).await {
             Ok(None) => return Ok(None),
             Ok(lacking) => found = lacking,
-            Err(error) if error.is_silence() => silent = Some(unanswered(brick, &error, BY_FORCE)),
+            Err(error) if error.is_silence() => {
+                listing.go_on_without(set, &[brick]);
+                silence = Some(unanswered(brick, &error, BY_FORCE));
+            }
             Err(error) => {
                 tracing::warn!(brick = %brick.spec(), why = error.text(), "attributes of its folders are not compared")
             }
         }
     }
-    match silent.filter(|_| found.is_none()) {
+    match silence.filter(|_| found.is_none()) {
         Some(refusal) => Err(refusal),
         None => Ok(found),
     }
+}
+
+fn uncompared(staying: &Brick) -> Refusal {
+    Refusal::staged(format!(
+        "Folders have attributes, and it is not known whether the set of the brick {} has them too: no node of that set is connected. \
+         Start glusterd there.{BY_FORCE}",
+        staying.spec()
+    ))
 }
 
 /// The advised command follows no links: users can put one in the place of a folder while it runs. They cannot enter the mount,

@@ -117,6 +117,15 @@ impl<'b> BrickListing<'b> {
         }
     }
 
+    /// Takes the bricks that have not answered about a page out of those that are `asked`, and begins the ten seconds anew: waiting for one
+    /// takes longer than that.
+    pub fn go_on_without(&mut self, asked: &mut Vec<&Brick>, silent: &[&Brick]) {
+        if !silent.is_empty() {
+            asked.retain(|it| !silent.contains(it));
+            self.until = Instant::now() + TIME_MAX;
+        }
+    }
+
     /// Whether all entries have been returned.
     pub fn is_whole(&self) -> bool {
         self.has_last_page && !self.has_gaps

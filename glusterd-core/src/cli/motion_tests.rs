@@ -20,7 +20,9 @@ use crate::ops::{
 use crate::options::NodeFacts;
 use crate::rpc::Dict;
 use crate::store::{Edit, View};
+use futures_util::FutureExt;
 use std::sync::Arc;
+use std::time::Duration;
 use uuid::Uuid;
 
 fn node(number: u128) -> NodeId {
@@ -683,6 +685,74 @@ fn a_file_that_has_not_moved_is_found_behind_many_that_have() {
     let view = pool(Layout::DISTRIBUTE, 4, task(TaskKind::RemoveBrick, DefragStatus::Complete));
     let (text, _) = commit_on(&nodes, &remove("2", &["h1:/b0"]), &view).unwrap_err();
     assert!(text.contains("have not been moved") && text.contains("/f249"), "{text}");
+}
+
+/// The leaving brick has two pages, each with a file and a folder. Bricks that stay have what is on the first page, and of the second
+/// one all but `lacking`. `/b2` is silent for longer than a listing may take.
+fn with_second_page(lacking: &'static str) -> ScriptedNodes<'static> {
+    let page = |number: &str| {
+        let file = BrickEntry { path: format!("file{number}"), folder: None, attributes: vec![] };
+        let (path, attributes) = (format!("folder{number}"), vec!["security.NTACL".to_owned()]);
+        vec![file, BrickEntry { path, folder: Some(FRESH), attributes }]
+    };
+    let silence = || {
+        tokio::time::advance(Duration::from_secs(15)).now_or_never();
+        NodeResponse::Silent("no answer".into())
+    };
+    ScriptedNodes::new(move |node, asked| match asked {
+        NodeRequest::ListEntries(it) => NodeResponse::Entries(EntryPage {
+            entries: page(if it.after.is_empty() { "1" } else { "2" }),
+            last: it.after.is_empty().then(|| "folder1".into()),
+            has_gaps: false,
+        }),
+        NodeRequest::FindPresent(it) if it.path == "/b2" => silence(),
+        NodeRequest::FindLackingAttribute(it) if it.path == "/b2" => silence(),
+        NodeRequest::FindPresent(look) => {
+            let paths = look.entries.iter().map(|it| it.path.clone());
+            NodeResponse::Machines(paths.filter(|it| it != lacking).collect())
+        }
+        NodeRequest::FindLackingAttribute(look) if look.folders[0].path == lacking => {
+            NodeResponse::Text(format!("security.NTACL of {lacking}"))
+        }
+        _ => respond(node, asked),
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_brick_that_stays_does_not_use_up_the_time_of_the_listing() {
+    let leaving = ["h1:/b0", "h2:/b1"];
+    let view = pool(replicated(2), 4, |volume| {
+        task(TaskKind::RemoveBrick, DefragStatus::Complete)(volume);
+        volume.bricks[1].decommissioned = true;
+        volume.task.as_mut().unwrap().bricks = leaving.map(Into::into).into();
+    });
+    let commit = |lacking| commit_on(&with_second_page(lacking), &remove("2", &leaving), &view);
+    commit("nothing").unwrap();
+    for lacking in ["file2", "folder2"] {
+        let (text, _) = commit(lacking).expect_err(lacking);
+        assert!(text.contains(lacking), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn attributes_do_not_leave_uncompared_while_the_set_that_stays_is_away() {
+    let mut view = pool(Layout::DISTRIBUTE, 2, task(TaskKind::RemoveBrick, DefragStatus::Complete));
+    view.alive.remove(&node(2));
+    let commit = |attributes: &'static [&str]| {
+        let attributes = move || attributes.iter().map(|it| (*it).to_owned()).collect();
+        let folder =
+            move || BrickEntry { path: "d".into(), folder: Some(FRESH), attributes: attributes() };
+        let nodes = ScriptedNodes::new(move |node, asked| match asked {
+            NodeRequest::ListEntries(_) => {
+                NodeResponse::Entries(EntryPage { entries: vec![folder()], ..EntryPage::default() })
+            }
+            _ => respond(node, asked),
+        });
+        commit_on(&nodes, &remove("2", &["h1:/b0"]), &view)
+    };
+    commit(&[]).unwrap();
+    let (text, _) = commit(&["security.NTACL"]).unwrap_err();
+    assert!(text.contains("h2:/b1") && text.contains("'force'"), "{text}");
 }
 
 #[test]

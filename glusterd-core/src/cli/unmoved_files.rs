@@ -93,20 +93,20 @@ async fn refuse_files_of<'b>(
     brick: &'b Brick,
 ) -> Result<BrickListing<'b>, Refusal> {
     let stays = |it: &&Brick| !it.decommissioned && cx.view.alive.contains(&it.node);
-    let staying = Vec::from_iter(volume.bricks.iter().filter(stays));
-    let mut listing = BrickListing::of(brick);
+    let mut staying = Vec::from_iter(volume.bricks.iter().filter(stays));
+    let (mut set, mut listing) = (set.to_vec(), BrickListing::of(brick));
     while let Some(mut files) = listing.next_page(cx).await? {
         files.retain(|it| it.folder.is_none());
         if volume.layout.kind == Kind::Disperse {
             // A brick that was down for a while still has fragments of files that have moved.
-            let found = present_on(cx, set, &files).await;
+            let found = present_on(cx, &mut listing, &mut set, &files).await;
             let lacking =
                 |file: &BrickEntry| found.iter().filter(|it| !it.contains(&file.path)).count();
             files.retain(|file| lacking(file) <= volume.layout.redundancy as usize);
         }
         for files in files.chunks(LOOKED_FOR_MAX) {
             // A process that is killed at the end of a move leaves the file on both sets, and no later one removes it.
-            let moved = present_on(cx, &staying, files).await;
+            let moved = present_on(cx, &mut listing, &mut staying, files).await;
             if let Some(file) =
                 files.iter().find(|file| !moved.iter().any(|it| it.contains(&file.path)))
             {
@@ -117,10 +117,11 @@ async fn refuse_files_of<'b>(
     Ok(listing)
 }
 
-/// For each brick that says so, the paths of the files that it has.
+/// For each brick that says so, the paths of the files that it has. A silent one is taken out of `bricks`.
 async fn present_on(
     cx: &PlanContext<'_>,
-    bricks: &[&Brick],
+    listing: &mut BrickListing<'_>,
+    bricks: &mut Vec<&Brick>,
     files: &[BrickEntry],
 ) -> Vec<BTreeSet<String>> {
     if files.is_empty() {
@@ -129,6 +130,10 @@ async fn present_on(
     let look =
         |it: &&Brick| (it.node, FindPresent { path: it.path.clone(), entries: files.to_vec() });
     let found = cx.ask_each(bricks.iter().map(look).collect()).await;
+    let answers = bricks.iter().zip(&found);
+    let silent = answers.filter(|(_, (_, it))| it.as_ref().is_err_and(NodeError::is_silence));
+    let silent = Vec::from_iter(silent.map(|(brick, _)| *brick));
+    listing.go_on_without(bricks, &silent);
     found.into_iter().filter_map(|(_, it)| it.ok()).collect()
 }
 
