@@ -56,6 +56,10 @@ pub async fn find_last_intact(
             !layout.is_arbiter(*at) && status.is_online(brick) == Some(true)
         };
         let set: Vec<_> = set_of(volume, first).filter(runs).collect();
+        let is_unseen = |it: &(usize, &Brick)| {
+            !runs(it) && !layout.is_arbiter(it.0) && !positions.contains(&it.0)
+        };
+        let unseen = set_of(volume, first).filter(is_unseen).count();
         let leaving = set.iter().filter(|(at, _)| positions.contains(at)).count();
         if leaving == 0 || leaving == set.len() {
             continue;
@@ -81,7 +85,7 @@ pub async fn find_last_intact(
                 }),
             });
         let set = scrubbed.collect::<Result<Vec<_>, _>>()?;
-        if let Some((staying, leaving, gfid)) = endangered(&set, needed) {
+        if let Some((staying, leaving, gfid)) = endangered(&set, unseen, needed) {
             let (staying, leaving) = (staying.spec(), leaving.spec());
             let harm = format!(
                 "Brick {leaving} is needed for files that are corrupted on {staying}, as <gfid:{gfid}>. Have them healed first: \
@@ -94,8 +98,10 @@ pub async fn find_last_intact(
 }
 
 /// A brick that stays, one that leaves, and a file that is corrupted on the first and cannot be read without the second.
+/// `unseen`: how many further bricks stay that are down or silent. The file may be intact on those, so it is not lost yet.
 fn endangered<'s>(
     set: &'s [ScrubbedBrick<'s>],
+    unseen: usize,
     needed: usize,
 ) -> Option<(&'s Brick, &'s Brick, &'s str)> {
     let staying = set.iter().filter(|it| !it.leaves);
@@ -103,7 +109,7 @@ fn endangered<'s>(
     suspects.find_map(|(brick, gfid)| {
         let intact = set.iter().filter(|it| !it.corrupted.contains(gfid));
         let (leaving, staying): (Vec<_>, Vec<_>) = intact.partition(|it| it.leaves);
-        let is_lost = staying.len() < needed && staying.len() + leaving.len() >= needed;
+        let is_lost = staying.len() < needed && staying.len() + leaving.len() + unseen >= needed;
         Some((brick, leaving.first().filter(|_| is_lost)?.brick, gfid.as_str()))
     })
 }
@@ -113,7 +119,7 @@ mod tests {
     use super::*;
     use crate::supervise::sample::{ME, brick};
 
-    /// The first brick leaves. A letter for each corrupted file of each brick.
+    /// The first brick leaves. A letter for each corrupted file of each brick, `-` for a brick that does not answer.
     fn check(corrupted: &[&str], needed: usize, want: Option<&str>) {
         let brick = brick(ME, "/b");
         let scrubbed = |(at, files): (usize, &&str)| ScrubbedBrick {
@@ -121,8 +127,10 @@ mod tests {
             leaves: at == 0,
             corrupted: files.chars().map(String::from).collect(),
         };
-        let set = Vec::from_iter(corrupted.iter().enumerate().map(scrubbed));
-        assert_eq!(endangered(&set, needed).map(|(_, _, gfid)| gfid), want, "{corrupted:?}");
+        let seen = corrupted.iter().filter(|it| **it != "-");
+        let set = Vec::from_iter(seen.enumerate().map(scrubbed));
+        let found = endangered(&set, corrupted.len() - set.len(), needed);
+        assert_eq!(found.map(|(_, _, gfid)| gfid), want, "{corrupted:?}");
     }
 
     #[test]
@@ -134,5 +142,7 @@ mod tests {
         check(&["", "ab", "b"], 1, Some("b"));
         check(&["", "a", ""], 2, Some("a"));
         check(&["", "a", "a"], 2, None);
+        check(&["", "a", "a", "", "", "-"], 4, Some("a"));
+        check(&["", "a", "a", "a", "", "-"], 4, None);
     }
 }
