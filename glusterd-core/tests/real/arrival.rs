@@ -3,8 +3,9 @@
 
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::{must, refused};
-use super::sandbox::{Kind, Sandbox, our_folder};
+use super::sandbox::{Kind, Sandbox, assert_within, our_folder};
 use super::writer::Writer;
+use std::time::{Duration, Instant};
 
 const NODES: [usize; 3] = [1, 2, 3];
 
@@ -568,8 +569,14 @@ fn a_node_that_missed_sharding_hands_out_no_former_volfile_beside_stocks_daemons
     for set in ["volume set a features.shard on", "volume set plain performance.quick-read off"] {
         field.until(set, SETTLE, |field| field.gluster(1, set).exit == 0);
     }
+    let begun = Instant::now();
     field.start(3);
-    assert_ne!(field.client.sh("umount /mnt/m; mount -t glusterfs node3:/a /mnt/m").exit, 0);
+    let is_mounted = field.client.sh("umount /mnt/m; mount -t glusterfs node3:/a /mnt/m").exit == 0;
+    if is_mounted {
+        // Volfiles wait six seconds for the members, and stock's daemons call every three.
+        assert_within(Duration::from_secs(6), begun.elapsed(), || "a member's call".into());
+    }
+    assert!(!is_mounted);
     let log = field.node(3).read("/var/log/glusterfs/glusterd.log");
     assert!(log.contains("has a later version of a with another features.shard"), "{log}");
     field.must_mount("mount -t glusterfs node3:/plain /mnt/m");
@@ -672,7 +679,7 @@ fn a_takeover_that_was_given_up_keeps_nothing_old() {
         node.sh("gluster volume set z user.mark 1").exit == 0
     });
     assert!(node.must("volume info a").contains("user.mark: since"));
-    assert!(node.must("volume quota a list").contains("1.0GB"));
+    assert!(node.quota_limits("a").contains("1.0GB"));
 }
 
 /// Stock's daemons have changed a volume on both sides of a cut, to the same version, and are exchanged before they meet again.

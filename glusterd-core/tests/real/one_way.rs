@@ -235,7 +235,7 @@ fn no_file_moves_to_a_brick_that_a_mount_has_not_heard_of() {
     std::thread::scope(|scope| {
         scope.spawn(|| is_refused("volume add-brick v node2:/srv/b/v", "'force' goes on"));
         // A brick that is silent for a while has not lost its mounts.
-        field.node(1).sh("sleep 8; pkill -STOP -x glusterfsd; sleep 4; pkill -CONT -x glusterfsd");
+        field.node(1).sh("sleep 11; pkill -STOP -x glusterfsd; sleep 4; pkill -CONT -x glusterfsd");
     });
     field.must(1, "volume add-brick v node2:/srv/b/v force");
     let lines = ["volume rebalance v start", "volume remove-brick v node1:/srv/b/v start"];

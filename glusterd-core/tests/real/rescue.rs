@@ -3,6 +3,8 @@
 
 use super::field::{Backend, Field, Plan, SETTLE};
 use super::pool::{Pool, host};
+use super::sandbox::assert_within;
+use std::time::{Duration, Instant};
 
 const MASTERS: &str = "cluster.coordination-masters";
 
@@ -394,10 +396,16 @@ fn a_master_that_returns_to_a_pool_begun_anew_serves_no_replaced_brick() {
     field.must(2, "volume set x features.shard on");
     // The only member that node1 knows is slow to answer.
     field.node(2).sh("kill -STOP $(cat /run/glusterd.pid)");
+    let begun = Instant::now();
     field.start(1);
     field.node(2).sh("sleep 2; kill -CONT $(cat /run/glusterd.pid)");
+    let frozen = begun.elapsed();
     field.mount("v");
     let copy = |node: usize| field.node(node).sh("cat /srv/b/v/probe").out;
+    if !copy(1).is_empty() {
+        // Bricks wait six seconds for the members.
+        assert_within(Duration::from_secs(5), frozen, || "node2 goes on".into());
+    }
     assert_eq!(copy(1), "");
     field.until("the new brick has the file", SETTLE, |field| {
         field.gluster(2, "volume heal v");
@@ -491,7 +499,7 @@ fn a_limit_that_was_set_beyond_a_forced_quorum_is_asked_about() {
     let (field, question) = asked_about("volume quota v limit-usage / 10MB", force);
     assert!(question.contains("volume v"), "{question}");
     keep_files(&field);
-    assert!(field.must(3, "volume quota v list").contains("10.0MB"));
+    assert!(field.node(3).quota_limits("v").contains("10.0MB"));
 }
 
 #[test]
@@ -499,7 +507,7 @@ fn a_quorum_that_is_forced_without_the_notes_is_asked_about() {
     let force = "truncate -s 0 /var/lib/glusterd/coordination/{pool.info,last-change} && glusterd coordinator force-new-quorum --yes";
     let (field, _) = asked_about("volume quota v limit-usage / 10MB", force);
     keep_files(&field);
-    assert!(field.must(3, "volume quota v list").contains("10.0MB"));
+    assert!(field.node(3).quota_limits("v").contains("10.0MB"));
 }
 
 #[test]
@@ -508,7 +516,7 @@ fn a_quorum_that_is_forced_on_a_node_that_does_not_know_itself_is_asked_about() 
                  glusterd coordinator force-new-quorum --yes && mv /srv/glusterd.info .";
     let (field, _) = asked_about("volume quota v limit-usage / 10MB", force);
     keep_files(&field);
-    assert!(field.must(3, "volume quota v list").contains("10.0MB"));
+    assert!(field.node(3).quota_limits("v").contains("10.0MB"));
 }
 
 /// The second node's store is not to count, and has the higher version of the volume.
@@ -574,7 +582,7 @@ fn a_restore_beside_a_damaged_note_is_asked_about() {
         );
         let (field, _) = asked_about("volume quota v limit-usage / 10MB", &restore);
         keep_files(&field);
-        assert!(field.must(3, "volume quota v list").contains("10.0MB"), "{note}");
+        assert!(field.node(3).quota_limits("v").contains("10.0MB"), "{note}");
     }
 }
 

@@ -264,6 +264,17 @@ impl Sandbox {
         assert_eq!(self.sh(&script).exit, 0, "not within 20s: the end of {pid_file} on {signal}");
     }
 
+    /// What `quota list` prints. Right after a daemon's start the CLI may find no quotad yet, and fails without a word.
+    pub fn quota_limits(&self, volume: &str) -> String {
+        let mut limits = String::new();
+        self.until("quotad answers", Duration::from_secs(60), |it| {
+            let listed = it.gluster(&format!("volume quota {volume} list"));
+            limits = listed.out;
+            listed.exit == 0
+        });
+        limits
+    }
+
     /// The last lines of the daemon's log, for a failure's message.
     pub fn log_tail(&self) -> String {
         self.sh("tail -n 25 /var/log/glusterfs/glusterd.log").out

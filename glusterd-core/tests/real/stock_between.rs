@@ -80,7 +80,7 @@ fn one_node_keeps_what_stock_has_changed() {
         node.start();
         assert_eq!(node.must("volume list"), "a\nb\n", "{}", node.log_tail());
         assert!(node.must("volume info a").contains("user.mark: stock"));
-        let limits = node.must("volume quota a list");
+        let limits = node.quota_limits("a");
         assert!(limits.contains("\n/d ") && limits.contains("10.0MB"), "{limits}");
         assert!(node.must("volume get all cluster.server-quorum-ratio").contains("73%"));
         node.must("volume set b user.mark ours");
@@ -107,7 +107,7 @@ fn a_limit_that_stock_has_set_again_is_listed() {
     });
     node.end("TERM");
     node.start();
-    let limits = node.must("volume quota a list");
+    let limits = node.quota_limits("a");
     assert!(limits.contains("\n/d "), "{limits}");
 }
 
@@ -398,7 +398,8 @@ fn stock_serves_a_backup(before_backup: fn(&Field), under_stock: fn(&Field)) {
     field.must(1, "volume remove-brick a node3:/srv/b/a force");
     field.until("the brick has ended", SETTLE, |field| bricks(field.node(3)).is_empty());
     field.agree(&NODES).unwrap();
-    on_all(&field, "tar xf /run/backup.tar -C /var/lib/glusterd");
+    // Stock's start is told from a copy by more than a second between the files.
+    on_all(&field, "sleep 1.1 && tar xf /run/backup.tar -C /var/lib/glusterd");
     exchange_for_stock(&field);
     field.until("all is up", SETTLE, |field| {
         let status = field.must(1, "volume status a");
@@ -461,7 +462,7 @@ fn a_backup_that_no_daemon_has_changed_is_written_anew() {
     for restore in [
         "cp /run/backup/a/info vols/a",
         "rm -r vols && cp -r /run/backup vols",
-        "true > coordination/written && rm -r vols && cp -a /run/backup vols",
+        "sleep 1.1 && true > coordination/written && rm -r vols && cp -a /run/backup vols",
     ] {
         field.agree(&NODES).unwrap();
         node.end("TERM");

@@ -36,6 +36,11 @@ fn sharded_files_have_their_size_and_contents() {
 #[test]
 fn a_refusal_names_only_the_node_whose_proxy_has_lost_its_daemon() {
     let field = with_thin_mount("");
+    // A proxy that has started before another node's brick tries again after three seconds.
+    let reached = "grep -q 'v-client-0: Connected' /var/log/glusterfs/gfproxy/v/gfproxyd.log";
+    field.until("all proxies have the first brick", SETTLE, |field| {
+        field.all().all(|node| field.node(node).sh(reached).exit == 0)
+    });
     field.node(3).end("TERM");
     field.until("it is away", SETTLE, |field| field.connected(1) == 1);
     let told = field.gluster(1, "volume add-brick v node{1,2}:/srv/b/w node1:/srv/b/x force").err;
