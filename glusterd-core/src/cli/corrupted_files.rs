@@ -73,7 +73,7 @@ pub async fn find_last_intact(
                 }
                 Err(error) if !positions.contains(&at) && !error.is_of_older_build() => Err(Refusal::staged(format!(
                     "It is not known which files are corrupted on {}, which is to stay: {}. Put that right, or replace that brick \
-                     first. To go on all the same, stop the brick that leaves: gluster volume reset-brick {} BRICK start",
+                     first. To go on all the same, stop the brick that leaves by giving this twice: gluster volume reset-brick {} BRICK start",
                     brick.spec(),
                     error.text(),
                     volume.name

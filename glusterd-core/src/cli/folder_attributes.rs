@@ -12,7 +12,7 @@ use crate::ops::{FindLackingAttribute, PlanContext};
 use std::collections::HashSet;
 use uuid::Uuid;
 
-/// Compares the folders of the oldest set that leaves with those of the oldest one that stays. What cannot be compared in ten seconds passes.
+/// Compares the folders of the oldest set that leaves with those of the oldest one that stays. What is not listed in ten seconds passes.
 ///
 /// # Errors
 /// A folder has an attribute that no brick of the set which stays has, or that set's nodes are away or stop responding.
@@ -29,6 +29,7 @@ pub async fn refuse_lost_attributes(
         return Ok(());
     };
     let (mut asked, mut listing) = (reachable(cx, volume, staying), BrickListing::of(source));
+    let mut silence = None;
     while let Some(page) = listing.next_page(cx).await? {
         let folders = that_count(volume, page);
         if folders.is_empty() {
@@ -37,7 +38,8 @@ pub async fn refuse_lost_attributes(
         if asked.is_empty() {
             return Err(uncompared(&volume.bricks[staying * volume.layout.leaf()]));
         }
-        if let Some(attribute) = lacked_by_all(cx, &mut listing, &mut asked, &folders).await? {
+        let lacking = lacked_by_all(cx, &mut listing, &mut asked, &mut silence, &folders).await?;
+        if let Some(attribute) = lacking {
             return Err(refusal(volume, source, &attribute));
         }
     }
@@ -61,14 +63,16 @@ fn that_count(volume: &Volume, mut entries: Vec<BrickEntry>) -> Vec<BrickEntry> 
     entries
 }
 
-/// One copy may be behind, and is healed later. A silent one is taken out of `set`.
+/// One copy may be behind, and is healed later. A silent one is taken out of `set`, and leaves in `silence` the refusal for
+/// each page about which no other one tells.
 async fn lacked_by_all(
     cx: &PlanContext<'_>,
     listing: &mut BrickListing<'_>,
     set: &mut Vec<&Brick>,
+    silence: &mut Option<Refusal>,
     folders: &[BrickEntry],
 ) -> Result<Option<String>, Refusal> {
-    let (mut found, mut silence) = (None, None);
+    let mut found = None;
     for brick in set.clone() {
         let look = FindLackingAttribute { path: brick.path.clone(), folders: folders.to_vec() };
         match cx.ask(brick.node, look).await {
@@ -76,14 +80,14 @@ async fn lacked_by_all(
             Ok(lacking) => found = lacking,
             Err(error) if error.is_silence() => {
                 listing.go_on_without(set, &[brick]);
-                silence = Some(unanswered(brick, &error, BY_FORCE));
+                *silence = Some(unanswered(brick, &error, BY_FORCE));
             }
             Err(error) => {
                 tracing::warn!(brick = %brick.spec(), why = error.text(), "attributes of its folders are not compared")
             }
         }
     }
-    match silence.filter(|_| found.is_none()) {
+    match silence.take_if(|_| found.is_none()) {
         Some(refusal) => Err(refusal),
         None => Ok(found),
     }

@@ -95,7 +95,7 @@ pub async fn healed_copy_among<'v>(
     none_found
 }
 
-/// The files and folders of a brick, page by page, for ten seconds.
+/// The files and folders of a brick, page by page, for ten seconds since the start or the last [`go_on_without`](Self::go_on_without).
 pub struct BrickListing<'b> {
     brick: &'b Brick,
     after: Option<String>,
@@ -118,7 +118,7 @@ impl<'b> BrickListing<'b> {
     }
 
     /// Takes the bricks that have not answered about a page out of those that are `asked`, and begins the ten seconds anew: waiting for one
-    /// takes longer than that.
+    /// can take as long.
     pub fn go_on_without(&mut self, asked: &mut Vec<&Brick>, silent: &[&Brick]) {
         if !silent.is_empty() {
             asked.retain(|it| !silent.contains(it));

@@ -864,6 +864,30 @@ async fn a_brick_that_cannot_be_examined_is_stopped_at_once_only_if_its_disk_has
 }
 
 #[tokio::test]
+async fn a_brick_is_not_stopped_unwarned_beside_one_whose_corrupted_files_are_not_known() {
+    let nodes = ScriptedNodes::new(|node, asked| match asked {
+        NodeRequest::FindCorrupted(it) if it.path == "/b1" => {
+            NodeResponse::Silent("no answer".into())
+        }
+        NodeRequest::FindCorrupted(_) => NodeResponse::Machines(Default::default()),
+        NodeRequest::RetireBrick(RetireBrick { warning: Some(text), .. }) => {
+            NodeResponse::Refused { text: text.clone(), errno: 0 }
+        }
+        _ => respond(node, asked),
+    });
+    let op = replace("GF_RESET_OP_START", "h1:/b0", "h1:/b0");
+    let view = |key, value| {
+        pool(replicated(3), 3, |it| {
+            it.options.set("cluster.quorum-type", "none");
+            it.options.set(key, value);
+        })
+    };
+    commit_on(&nodes, &op, &view("user.mark", "1")).unwrap();
+    let (text, _) = commit_on(&nodes, &op, &view("features.bitrot", "on")).unwrap_err();
+    assert!(text.contains("files may be lost"), "{text}");
+}
+
+#[tokio::test]
 async fn a_silent_node_does_not_pass_for_a_failed_disk() {
     let nodes = ScriptedNodes::new(|node, asked| match asked {
         NodeRequest::FindUnhealed(_) | NodeRequest::GetBrickRoot(_) | NodeRequest::Locate(_) => {

@@ -1,4 +1,5 @@
-//! `reset-brick … start`: stops a brick, but is refused once if the brick has files that no other one has in full, or mounts need it.
+//! `reset-brick … start`: stops a brick, but is refused once if the brick has files that no other one has in full, or mounts need it, or
+//! that is not known.
 //!
 //! The brick is emptied next, and stock's daemon does not look. The command is also the way to give such files up, and the way to stop a brick
 //! whose disk has failed. So a failed disk is no reason to refuse, and the command goes on when it is given again (decisions 0153 and 0177).
@@ -29,7 +30,7 @@ const SET_BOUND: Duration = Duration::from_secs(12);
 /// For the brick at position `at`.
 ///
 /// # Errors
-/// Its node is away, it is needed and this is the first command for it, or it does not stop.
+/// Its node is away, it may be needed and this is the first command for it, or it does not stop.
 pub async fn stop_for_reset(
     cx: &PlanContext<'_>,
     volume: &Volume,
@@ -86,38 +87,29 @@ async fn find_harm_to_set(
     };
     if !is_known && !has_failed_disk(cx, volume, status, brick, TOO_SLOW).await {
         harm.push(format!(
-            "Mounts may fail without brick {}: a node or a brick of its set is slow to answer. 'glusterd health' tells what is wrong there",
+            "Without brick {} mounts may fail and files may be lost: a node or a brick does not answer, or cannot be read. 'glusterd health' tells what is wrong there",
             brick.spec()
         ));
     }
     harm
 }
 
-/// Sentences on what the set would lack, and whether all looks have ended in time.
+/// Sentences on what the set would lack, and whether all looks have come to their end.
 async fn look_at_set(
     cx: &PlanContext<'_>,
     volume: &Volume,
     status: &PoolStatus,
     at: usize,
 ) -> (Vec<String>, bool) {
-    let corrupted = async {
-        match find_last_intact(cx, volume, status, &[at]).await {
-            Ok(found) => found.map(|(_, harm)| harm),
-            Err(refusal) => {
-                tracing::warn!(
-                    why = refusal.text,
-                    "it is not known whether corrupted files need the brick"
-                );
-                None
-            }
-        }
-    };
-    let looks = <[_; 3]>::from(tokio::join!(
-        timeout(SET_BOUND, corrupted),
+    let positions = [at];
+    let (corrupted, thin_arbiter, quorum) = tokio::join!(
+        within(SET_BOUND, find_last_intact(cx, volume, status, &positions)),
         timeout(SET_BOUND, find_silent_thin_arbiter(cx, volume, status, &volume.bricks[at])),
         timeout(SET_BOUND, find_lost_quorum(cx, volume, status, at))
-    ));
-    let is_known = looks.iter().all(Result::is_ok);
+    );
+    let corrupted = corrupted.map(|found| found.map(|(_, harm)| harm));
+    let looks = [corrupted, thin_arbiter.ok(), quorum.ok()];
+    let is_known = looks.iter().all(Option::is_some);
     (looks.into_iter().flatten().flatten().collect(), is_known)
 }
 
@@ -215,9 +207,7 @@ async fn within_bound<T, E>(look: impl Future<Output = Result<T, E>>) -> Option<
 async fn within<T, E>(bound: Duration, look: impl Future<Output = Result<T, E>>) -> Option<T> {
     let found = timeout(bound, look).await.ok().and_then(Result::ok);
     if found.is_none() {
-        tracing::warn!(
-            "a look at the bricks has failed or took too long: reset-brick may stop a brick that is needed for healing"
-        );
+        tracing::warn!("a look at the bricks for reset-brick has failed or took too long");
     }
     found
 }
