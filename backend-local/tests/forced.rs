@@ -6,7 +6,7 @@ mod memberships;
 use backend_local::{
     LocalConfig, StoreMembership, force_new_quorum, is_known_to_others, offline, preview_new_quorum,
 };
-use coord_api::{Coordinator, ErrorKind, Txn};
+use coord_api::{Coordinator, CoordinatorExt, ErrorKind, ReadOpts, Txn};
 use memberships::{SOON, config, free_port, invited, key, masters, members, opened, put, value};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -57,6 +57,34 @@ impl Pool {
         let membership =
             StoreMembership::open(self.config(n), Duration::from_millis(200)).await.unwrap();
         self.memberships[usize::from(n) - 1] = Some(membership);
+    }
+
+    /// They are listed before the change of the voters is committed. That has two entries, and the next write follows both.
+    async fn await_masters(&self, count: usize) {
+        masters(self.membership(1), count).await;
+        put(&self.handle(1), "admitted").await;
+    }
+
+    /// Stops a master when its directory has the key. A change is committed before all masters have it, and so is a master's own vote.
+    async fn stop_with(&mut self, n: u8, name: &str) {
+        let deadline = Instant::now() + SOON;
+        loop {
+            self.stop(n).await;
+            match offline(&self.config(n)).await {
+                Ok(at_rest) => {
+                    let found = at_rest.get(&key(name), ReadOpts::linearizable()).await;
+                    at_rest.close().await.unwrap();
+                    if found.is_ok_and(|(entry, _)| entry.is_some()) {
+                        return;
+                    }
+                }
+                // It has no data yet.
+                Err(error) => assert!(matches!(error.kind, ErrorKind::Unsupported(_)), "{error}"),
+            }
+            assert!(Instant::now() < deadline, "not within {SOON:?}: n{n} has {name}");
+            self.open(n).await;
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
     }
 
     /// Stops both of two when the second has everything that the first has.
@@ -161,7 +189,7 @@ async fn the_follower_of_two_goes_on() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_master_whose_store_was_emptied_makes_no_majority() {
     let mut pool = Pool::start(3).await;
-    masters(pool.membership(1), 3).await;
+    pool.await_masters(3).await;
     put(&pool.handle(3), "before").await;
     // Without its store the second node knows the masters by this file alone.
     let (deadline, third) = (Instant::now() + SOON, pool.config(3).address);
@@ -171,7 +199,8 @@ async fn a_master_whose_store_was_emptied_makes_no_majority() {
         assert!(Instant::now() < deadline, "the third master is not written down");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    for n in [1, 2, 3] {
+    pool.stop_with(3, "before").await;
+    for n in [1, 2] {
         pool.stop(n).await;
     }
     std::fs::write(pool.path(2).join("store.redb"), "").unwrap();
@@ -191,9 +220,9 @@ async fn a_master_whose_store_was_emptied_makes_no_majority() {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_of_three_goes_on_and_all_come_over() {
     let mut pool = Pool::start(4).await;
-    masters(pool.membership(1), 3).await;
+    pool.await_masters(3).await;
     put(&pool.handle(4), "before").await;
-    pool.stop(3).await;
+    pool.stop_with(3, "before").await;
     let denied = |kind: &ErrorKind| *kind == ErrorKind::PermissionDenied;
     refused(&pool.config(3), denied, "nothing has to be forced").await;
     let no_data = |kind: &ErrorKind| matches!(kind, ErrorKind::Unsupported(_));
@@ -255,7 +284,7 @@ async fn one_of_three_goes_on_and_all_come_over() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_store_of_a_removed_member_takes_nobody_over() {
     let mut pool = Pool::start(6).await;
-    masters(pool.membership(1), 5).await;
+    pool.await_masters(5).await;
     put(&pool.handle(6), "before").await;
     // The last of them keeps no data.
     for n in [6, 5, 1] {
@@ -303,7 +332,7 @@ async fn not_everything_can_be_forced() {
 async fn a_node_that_leaves_beside_a_dead_master_does_not_take_the_quorum_along() {
     for (dead, remover) in [(1, 2), (2, 1)] {
         let mut pool = Pool::start(3).await;
-        masters(pool.membership(1), 3).await;
+        pool.await_masters(3).await;
         put(&pool.handle(1), "before").await;
         pool.stop(dead).await;
         put(&pool.handle(remover), "without-one").await;

@@ -117,6 +117,8 @@ async fn a_life_in_a_pool_and_out_of_it() {
     // A dead one is taken out by the others.
     invited(&third, &second, 2).await;
     masters(&third, 3).await;
+    // Masters are listed before their votes are committed.
+    put(&third.handle(), "admitted").await;
     first.shut_down().await;
     third.remove("n1").await.unwrap();
     members(&third, 2).await;

@@ -181,6 +181,17 @@ async fn value(c: &Arc<dyn Coordinator>, name: &str) -> Option<String> {
     }
 }
 
+/// A write is committed, and can be read through each node, before all of them have it in their own log.
+async fn write_until_on_disk(pool: &Pool, n: usize, text: &str) {
+    let (deadline, file) =
+        (Instant::now() + SOON, pool.dir.path().join(format!("n{n}/store.redb")));
+    while !String::from_utf8_lossy(&std::fs::read(&file).unwrap_or_default()).contains(text) {
+        assert!(Instant::now() < deadline, "not within {SOON:?}: n{n} follows");
+        put(&pool.handle(0), "a", text).await;
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
 async fn declare(c: &Arc<dyn Coordinator>) {
     c.ensure_space(&Space::new("config").unwrap(), SpaceKind::Persistent).await.unwrap();
 }
@@ -240,16 +251,14 @@ async fn the_second_of_three_is_a_master_though_it_was_away_when_the_third_came(
         std::net::TcpListener::bind("127.1.3.1:0").unwrap().local_addr().unwrap().to_string();
     pool.stores.push(Some(pool.join_at(1, &second).await));
     declare(&pool.handle(1)).await;
-    let (deadline, file) = (Instant::now() + SOON, pool.dir.path().join("n1/store.redb"));
-    while !String::from_utf8_lossy(&std::fs::read(&file).unwrap_or_default()).contains("followed") {
-        assert!(Instant::now() < deadline, "not within {SOON:?}: the second follows");
-        put(&pool.handle(0), "a", "followed").await;
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    write_until_on_disk(&pool, 1, "followed").await;
     pool.stop(1).await;
     pool.grow().await;
     pool.masters(3).await;
-    put(&pool.handle(2), "a", "1").await;
+    // The first write may come between the two entries that change the voters.
+    for value in ["0", "1"] {
+        put(&pool.handle(2), "a", value).await;
+    }
     pool.stop(0).await;
     pool.open(1, &second).await;
     put(&pool.handle(2), "a", "2").await;
@@ -571,6 +580,9 @@ async fn a_master_starts_wherever_its_disk_fills_up() {
 async fn a_leader_with_a_full_disk_costs_no_other_node_its_session() {
     let mut pool = Pool::start(3).await;
     pool.masters(3).await;
+    // Masters are listed before their votes are committed.
+    declare(&pool.handle(0)).await;
+    put(&pool.handle(0), "a", "0").await;
     let founder = pool.addresses[0].clone();
     pool.stop(0).await;
     pool.open(0, &founder).await;
@@ -596,8 +608,11 @@ async fn the_authority_is_renewed_without_a_stop() {
     pool.masters(3).await;
     let c = pool.handle(1);
     declare(&c).await;
-    put(&c, "a", "0").await;
     let (away, listen) = (2, pool.addresses[2].clone());
+    // It knows the others by their keys once it has applied these, which the second write tells it to.
+    for text in ["followed", "once more"] {
+        write_until_on_disk(&pool, away, text).await;
+    }
     pool.stop(away).await;
     for round in ["1", "2"] {
         pool.store(1).renew_authority().await.unwrap();

@@ -484,6 +484,7 @@ async fn an_outdated_leader_sets_nobody_apart() {
     let c = cluster.handle(0);
     c.ensure_space(&space("config"), SpaceKind::Persistent).await.unwrap();
     put(&c, "a", "1").await;
+    cluster.leader_among(&[0, 1, 2]).await;
     let id = LogIdForm { term: 0, node: 1, index: 2 };
     let request = PeerRequest::Append {
         vote: VoteForm { term: 0, node: 1, committed: true },
