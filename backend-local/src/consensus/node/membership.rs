@@ -106,7 +106,12 @@ impl RaftNode {
             if let Some(leader) = self.leader() {
                 let asked = self.ask_leader(Some(leader), request.clone(), deadline, false).await?;
                 if let Some(PeerResponse::Changed(answer)) = asked {
-                    return answer.map_err(Error::from);
+                    let done = answer.map_err(Error::from);
+                    // A leader that has given up its vote meanwhile refuses what the next one can do.
+                    let is_refused = done.as_ref().is_err_and(|error| !error.is_unknown());
+                    if !is_refused || self.leader().is_none_or(|now| now == leader) {
+                        return done;
+                    }
                 }
             } else if self.is_done_elsewhere(&request, deadline).await? {
                 return Ok(());
