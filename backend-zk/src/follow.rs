@@ -11,8 +11,8 @@
 //! 3. while somebody creates keys without a pause, E is never within D. But the next reading tells
 //!    by their zxids what the keys of E outside D were at the former one, which makes that a cut.
 //!
-//! A reconnect ends the watch for good: ZooKeeper loses what happens meanwhile (ZOOKEEPER-4698)
-//! and the client crate does not renew persistent watches. So it is set anew, before reading.
+//! A reconnect ends the watch for good: ZooKeeper loses what happens meanwhile (ZOOKEEPER-4698),
+//! also if the client renews the watch. So it is set anew, before reading.
 
 use crate::conn::Conn;
 use crate::core::{ZkCore, ZkNode};
