@@ -16,6 +16,7 @@ use super::missing_mounts::{
     FORCE_GOES_ON, await_stranded_mounts, refuse_cut_off_mounts, refuse_mounts_without_server,
 };
 use super::motion::{blame_new, by_node, expect_new, mark_new, refuse_former_task};
+use super::remove_brick::carried_progress;
 use super::root_attributes::copy_root_attributes;
 use super::shards::refuse_added_shards;
 use super::stale_attributes::may_have_files;
@@ -139,6 +140,7 @@ impl AddBrick {
             after.bricks.insert(at.min(after.bricks.len()), brick);
         }
         after.set_layout(layout);
+        after.carry_removal(volume);
         if volume.layout.kind != Kind::Replicate && layout.kind == Kind::Replicate {
             set_client_threads(&mut after, false, op_version);
         }
@@ -370,13 +372,14 @@ fn commit(
     // An earlier version would look like a store that was set back.
     let back = Volume { version: before.version + 2, ..before.clone() };
     let unmark = |(node, bricks)| (node, UnmarkBricks { volume_id: before.id.0, bricks }.into());
+    let progress = carried_progress(cx.view, before, &after);
     Commit {
         note: overridden(placed),
         hooks: Some(CommandHooks::add_brick(&after.name, &cx.node.workdir)),
         new_bricks: Some(joining),
         if_failed: vec![Edit::PutVolume(Box::new(back))],
         after_take_back: by_node(placed).into_iter().map(unmark).collect(),
-        ..Commit::next_version(after)
+        ..Commit::next_version(after).and(progress)
     }
 }
 

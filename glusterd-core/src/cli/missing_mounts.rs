@@ -6,6 +6,7 @@
 
 use super::absent_daemons::{first_without_daemon, names_of_away, refuse_unseen_mounts};
 use super::brick_mounts::{BrickMounts, CONNECT_TIME, NAMED_MAX, NEW_BRICK_TIME, PAUSE};
+use super::common::PoolStatus;
 use super::hosts::HostTable;
 use super::relayed_mounts::RelayedMounts;
 use super::restarted::await_returning_mounts;
@@ -174,6 +175,26 @@ pub async fn refuse_mounts_of_absent_member(
          another node. {FORCE_FOR_COMMIT}",
         volume.name
     )))
+}
+
+/// Before `old` is replaced: such mounts would be left with one copy less. A brick that is down has to be replaceable, and they do without it already.
+pub async fn refuse_mounts_without_daemon(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    old: &Brick,
+) -> Result<(), Refusal> {
+    if !cx.view.alive.contains(&old.node) {
+        return Ok(());
+    }
+    let status = PoolStatus::ask(cx, vec![old.node], volume.name.as_str(), false).await;
+    if !status.is_ok_and(|status| status.is_online(old) == Some(true)) {
+        return Ok(());
+    }
+    let (name, brick) = (&volume.name, old.spec());
+    let way_around = format!(
+        "To go on all the same, stop the brick first: gluster volume reset-brick {name} {brick} start"
+    );
+    refuse_cut_off_mounts(cx, volume, Some(&way_around)).await
 }
 
 /// A brick runs on without its daemon. Mounts that go on writing to it note nothing for the brick in its place.

@@ -335,6 +335,75 @@ fn a_replaced_brick_does_not_make_a_failed_removal_good() {
     check(&remove("2", &["h1:/b0", "h2:/b1"]), &later, text, STAGED);
 }
 
+/// `h1:/b0` and `h2:/b1` were to be emptied, which has ended with `status` on both nodes. `h3` has no bricks.
+fn with_leaving_set(status: DefragStatus) -> View {
+    let mut view = pool(replicated(2), 4, |volume| {
+        task(TaskKind::RemoveBrick, status)(volume);
+        volume.options.set("cluster.quorum-type", "none");
+        volume.bricks[1].decommissioned = true;
+        volume.task.as_mut().unwrap().bricks.push("h2:/b1".into());
+    });
+    for node in [node(1), node(2)] {
+        let counts = Counts::default();
+        view.progress.insert((FRESH, node), Progress { task: FRESH, node, status, counts });
+    }
+    let (id, hostnames) = (node(3), vec!["h3".to_owned()]);
+    Arc::make_mut(&mut view.peers).insert(id, Peer { id, hostnames, state: PeerState::Befriended });
+    view.alive.insert(id);
+    view
+}
+
+fn apply(op: &dyn Operation, view: &mut View) {
+    let commit = ScriptedNodes::new(respond).run(op, view, &mut Dict::new()).unwrap().unwrap();
+    for edit in commit.edits {
+        match edit {
+            Edit::PutVolume(it) => {
+                Arc::make_mut(&mut view.volumes).insert(it.name.clone(), Arc::from(it));
+            }
+            Edit::PutProgress(it) => drop(view.progress.insert((it.task, it.node), it)),
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+#[test]
+fn a_brick_that_gets_into_a_leaving_set_leaves_with_it() {
+    let commit = |status, ops: &[&dyn Operation], leaving: &[&str]| {
+        let mut view = with_leaving_set(status);
+        ops.iter().for_each(|op| apply(*op, &mut view));
+        let after = view.volume("v").unwrap();
+        let marked = after.bricks.iter().filter(|it| it.decommissioned);
+        assert_eq!(Vec::from_iter(marked.map(|it| it.spec().to_string())), leaving);
+        assert_eq!(after.open_removal().unwrap().bricks, leaving);
+        commit_on(&ScriptedNodes::new(respond), &remove("2", leaving), &view).err().map(|it| it.0)
+    };
+    let by = |old, new| replace("GF_REPLACE_OP_COMMIT_FORCE", old, new);
+    let (moved, leaving) = (by("h2:/b1", "h3:/new"), ["h1:/b0", "h3:/new"]);
+    assert_eq!(commit(DefragStatus::Complete, &[&moved], &leaving), None);
+    let failed = commit(DefragStatus::Failed, &[&moved], &leaving);
+    assert_eq!(failed.unwrap(), "use 'force' option as migration has failed");
+
+    let mut copies =
+        request(&[("count", "2"), ("bricks", " h3:/c0 h3:/c1"), ("replica-count", "3")]);
+    copies.set_int("force", 1u32);
+    let (copies, leaving) = (AddBrick::parse(&copies).unwrap(), ["h1:/b0", "h2:/b1", "h3:/c0"]);
+    assert_eq!(commit(DefragStatus::Complete, &[&copies], &leaving), None);
+    assert_eq!(
+        commit(DefragStatus::Complete, &[&copies, &by("h2:/b3", "h2:/new")], &leaving),
+        None
+    );
+}
+
+#[test]
+fn a_node_that_has_moved_nothing_is_not_forgotten_with_its_leaving_brick() {
+    let mut view = with_leaving_set(DefragStatus::Failed);
+    view.progress.remove(&(FRESH, node(2)));
+    view.progress.values_mut().for_each(|it| it.status = DefragStatus::Complete);
+    apply(&replace("GF_REPLACE_OP_COMMIT_FORCE", "h2:/b1", "h1:/new"), &mut view);
+    let text = "use 'force' option as migration has failed";
+    check(&remove("2", &["h1:/b0", "h1:/new"]), &view, text, STAGED);
+}
+
 /// The nodes' records still say how it had ended, on every node and for every file.
 #[test]
 fn a_good_removal_stays_good_when_another_brick_is_replaced() {

@@ -21,11 +21,11 @@ use super::replication::{refuse_renumbered_locks, refuse_while_replicating};
 use super::staying_bricks::{await_mounts_at_sets, refuse_unreached_sets};
 use super::thin_arbiter::refuse_lost_votes;
 use super::unmoved_files::refuse_unmoved_files;
-use crate::model::{Brick, DefragStatus, Kind, Progress, Refusal, Task, TaskKind, Volume};
+use crate::model::{Brick, Counts, DefragStatus, Kind, Progress, Refusal, Task, TaskKind, Volume};
 use crate::ops::{Access, CommandHooks, Commit, GetStatus, NodeError, Operation, PlanContext};
 use crate::options::set_client_threads;
 use crate::rpc::Dict;
-use crate::store::View;
+use crate::store::{Edit, View};
 use async_trait::async_trait;
 use uuid::Uuid;
 
@@ -241,6 +241,22 @@ fn how_it_ended(view: &View, volume: &Volume, task: &Task) -> DefragStatus {
         true => Complete,
         false => Failed,
     }
+}
+
+/// Records that keep how a removal has ended when the change to `after` puts leaving bricks on other nodes. A node that gets some has
+/// nothing to move if the removal is complete, and one that loses them without a record has not moved its share.
+pub(super) fn carried_progress(view: &View, before: &Volume, after: &Volume) -> Vec<Edit> {
+    let (Some(task), Some(carried)) = (before.open_removal(), after.open_removal()) else {
+        return Vec::new();
+    };
+    let (former, present) = (before.nodes_of_task(task), after.nodes_of_task(carried));
+    let (nodes, status) = match how_it_ended(view, before, task) {
+        DefragStatus::Complete => (&present - &former, DefragStatus::Complete),
+        _ => (&former - &present, DefragStatus::Failed),
+    };
+    let record = |node| Progress { task: task.id, node, status, counts: Counts::default() };
+    let missing = nodes.into_iter().filter(|node| !view.progress.contains_key(&(task.id, *node)));
+    missing.map(record).map(Edit::PutProgress).collect()
 }
 
 fn left_files(view: &View, task: &Task) -> bool {

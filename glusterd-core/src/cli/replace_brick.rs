@@ -20,9 +20,10 @@ use super::last_copy::{
     refuse_last_copies, refuse_lost_quorum, refuse_needed_fragments, status_of_sets,
 };
 use super::missing_mounts::{
-    await_stranded_mounts, refuse_cut_off_mounts, refuse_mounts_of_old_brick,
+    await_stranded_mounts, refuse_mounts_of_old_brick, refuse_mounts_without_daemon,
 };
 use super::motion::refuse_former_task;
+use super::remove_brick::carried_progress;
 use super::replacement_marks::{mark_replacement, mark_reset};
 use super::replication::refuse_while_replicating;
 use super::staying_bricks::await_mounts_at_sets;
@@ -248,6 +249,7 @@ impl ReplaceBrick {
         // A reset keeps the file system that the daemon mounts for the brick.
         let mount = old.mount.clone().filter(|_| new.reference() == old.reference());
         after.bricks[at] = Brick { resets: old.resets + 1, mount, ..new };
+        after.carry_removal(volume);
         if let Some(task) = after.task.as_mut().filter(|t| t.status != DefragStatus::NotStarted) {
             task.status = match self.action {
                 ReplaceAction::Replace => DefragStatus::ResetByReplace,
@@ -306,28 +308,9 @@ impl ReplaceBrick {
             }
         };
         let new_bricks = Some(JoiningBricks { volume: after.clone(), positions: [at].into() });
-        Ok(Some(Commit { new_bricks, last, ..Commit::next_version(after) }))
+        let progress = carried_progress(cx.view, volume, &after);
+        Ok(Some(Commit { new_bricks, last, ..Commit::next_version(after) }.and(progress)))
     }
-}
-
-/// They would be left with one copy less. A brick that is down has to be replaceable, and they do without it already.
-async fn refuse_mounts_without_daemon(
-    cx: &PlanContext<'_>,
-    volume: &Volume,
-    old: &Brick,
-) -> Result<(), Refusal> {
-    if !cx.view.alive.contains(&old.node) {
-        return Ok(());
-    }
-    let status = PoolStatus::ask(cx, vec![old.node], volume.name.as_str(), false).await;
-    if !status.is_ok_and(|status| status.is_online(old) == Some(true)) {
-        return Ok(());
-    }
-    let (name, brick) = (&volume.name, old.spec());
-    let way_around = format!(
-        "To go on all the same, stop the brick first: gluster volume reset-brick {name} {brick} start"
-    );
-    refuse_cut_off_mounts(cx, volume, Some(&way_around)).await
 }
 
 /// The other bricks with data of the same subvolume that do not run, if too few run to heal the one at `at`. Else none.

@@ -5,7 +5,7 @@
 //! last, as its nodes come one after the other with the same files. See docs/decisions/0070.
 
 use crate::model::{
-    DefragStatus, FileState, Global, NodeId, OptionList, ReplicationSession, Status, Volume,
+    DefragStatus, FileState, Global, NodeId, OptionList, ReplicationSession, Status, Task, Volume,
 };
 use crate::options::{is_own_key, note_former_expressions, own_binding_options};
 use std::collections::BTreeSet;
@@ -149,19 +149,23 @@ fn served_before(files: &Volume) -> Volume {
     let mut volume = files.clone();
     // Its bricks have been marked as the volume's: one without a mark is not on its disk.
     volume.start_epoch = u64::from(volume.status != Status::Created);
-    let leaving = volume.bricks.iter().filter(|brick| brick.decommissioned);
-    let leaving: Vec<String> = leaving.map(|brick| brick.spec().to_string()).collect();
-    if let Some(task) = volume.task.as_mut().filter(|task| task.is_open_removal())
-        && !leaving.is_empty()
+    // Stock's daemon knows the state on its own node alone. The removal goes on until every node with a
+    // leaving brick has said how it ended there.
+    if let Some(task) = name_leaving_bricks(&mut volume)
+        && matches!(task.status, DefragStatus::NotStarted | DefragStatus::Complete)
     {
-        // Stock's daemon knows the state on its own node alone. The removal goes on until every node with a
-        // leaving brick has said how it ended there.
-        if matches!(task.status, DefragStatus::NotStarted | DefragStatus::Complete) {
-            task.status = DefragStatus::Started;
-        }
-        task.bricks = leaving;
+        task.status = DefragStatus::Started;
     }
     volume
+}
+
+/// Makes an open removal list the bricks that are marked as leaving, by their present names. Returns it, if there are any.
+fn name_leaving_bricks(volume: &mut Volume) -> Option<&mut Task> {
+    let leaving = volume.bricks.iter().filter(|brick| brick.decommissioned);
+    let leaving: Vec<String> = leaving.map(|brick| brick.spec().to_string()).collect();
+    let task = volume.task.as_mut().filter(|task| task.is_open_removal() && !leaving.is_empty())?;
+    task.bricks = leaving;
+    Some(task)
 }
 
 /// The volume as the files say, with what only the service knows of it.
@@ -186,6 +190,7 @@ pub fn taken_volume(files: &Volume, there: Option<&Volume>) -> Volume {
     let id = |volume: &Volume| volume.task.as_ref().map(|task| task.id);
     if id(&volume) == id(there) {
         volume.task = there.task.clone();
+        name_leaving_bricks(&mut volume);
     }
     note_former_expressions(there, &mut volume);
     volume
@@ -205,7 +210,7 @@ pub fn taken_options(files: &Global, there: &Global) -> Global {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{LimitKind, QuotaLimit, Task, TaskKind};
+    use crate::model::{LimitKind, QuotaLimit, TaskKind};
     use crate::supervise::sample;
     use uuid::Uuid;
 
@@ -365,6 +370,8 @@ mod tests {
         let task = taken.task.as_ref().unwrap();
         assert!(task.is_running() && task.bricks == [files.bricks[1].spec().to_string()]);
         assert_eq!(taken.start_epoch, 1, "its bricks are marked");
+        files.bricks[1].host = "edited".to_owned();
+        assert_eq!(taken_volume(&files, Some(&taken)).task.unwrap().bricks, ["edited:/b"]);
         files.status = Status::Created;
         assert_eq!(taken_volume(&files, None).start_epoch, 0);
     }

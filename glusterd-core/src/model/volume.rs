@@ -315,6 +315,23 @@ impl Volume {
         self.bricks.iter_mut().for_each(|brick| brick.decommissioned = false);
     }
 
+    /// Lets bricks that have replaced others since `before`, or joined their sets, leave with the set if that is being removed. The sets
+    /// of `before` must have kept their places.
+    pub fn carry_removal(&mut self, before: &Volume) {
+        let Some(task) = self.task.as_mut().filter(|task| task.is_open_removal()) else { return };
+        let spec = |brick: &Brick| brick.spec().to_string();
+        let former_sets = before.bricks.chunks(before.layout.leaf());
+        for (set, former) in self.bricks.chunks_mut(self.layout.leaf()).zip(former_sets) {
+            if set != former
+                && former.iter().any(|it| it.decommissioned && task.bricks.contains(&spec(it)))
+            {
+                task.bricks.retain(|named| former.iter().all(|it| spec(it) != *named));
+                task.bricks.extend(set.iter().map(spec));
+                set.iter_mut().for_each(|brick| brick.decommissioned = true);
+            }
+        }
+    }
+
     /// Data is being moved, or a layout fixed.
     pub fn is_moving(&self) -> bool {
         self.task.as_ref().is_some_and(Task::is_running)

@@ -204,6 +204,12 @@ impl Commit {
         after.version += 1;
         Commit::volume(after)
     }
+
+    /// With further edits in the same transaction.
+    pub fn and(mut self, edits: Vec<Edit>) -> Commit {
+        self.edits.extend(edits);
+        self
+    }
 }
 
 /// What a command needs while it runs. Commands with the same name here wait for each other instead of racing.

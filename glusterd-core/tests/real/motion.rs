@@ -69,6 +69,33 @@ fn a_removed_bricks_files_move_to_the_others() {
     assert!(!sandbox.must("volume status v tasks").contains(id));
 }
 
+/// Its node has died between the end of the removal and the commit.
+#[test]
+fn a_removal_is_committed_after_a_leaving_brick_was_replaced() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 4), 4);
+    field.must(1, "volume create v replica 2 node{1,2}:/srv/b/v node{1,3}:/srv/b/w force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    must(&field.client, "mkdir /mnt/m/d && for i in $(seq 40); do echo $i > /mnt/m/d/f$i; done");
+    field.must(1, "volume remove-brick v node{1,3}:/srv/b/w start");
+    field.until("the files have moved", MOVED, |it| {
+        it.must(1, "volume status v tasks").contains("completed")
+    });
+    field.cut_power(3);
+    field.until("the brick is replaced", 2 * SETTLE, |it| {
+        it.gluster(1, "volume replace-brick v node{3,4}:/srv/b/w commit force").exit == 0
+    });
+    let tasks = field.must(1, "volume status v tasks");
+    assert!(tasks.contains("node4:/srv/b/w") && !tasks.contains("node3"), "{tasks}");
+    field.must(1, "volume remove-brick v node{1,4}:/srv/b/w status");
+    field.until("the commit is taken", 2 * SETTLE, |it| {
+        let told = it.gluster(1, "volume remove-brick v node{1,4}:/srv/b/w commit");
+        assert!(!told.err.contains("force' option") && !told.err.contains("decomm"), "{told:?}");
+        told.exit == 0
+    });
+    assert_eq!(field.client.sh("cat /mnt/m/d/f* | wc -l").out, "40\n");
+}
+
 #[test]
 fn a_replaced_brick_is_healed() {
     let sandbox =
