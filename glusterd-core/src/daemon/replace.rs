@@ -132,7 +132,7 @@ async fn healed(daemon: &RunningDaemon, awaited: &AwaitedBricks, json: bool) -> 
         if !found.is_empty() && unchanged >= LOOKS_UNCHANGED {
             unchanged = 0;
             let leaving = waiting(&health.findings, &awaited.leaving);
-            if only_split_brain(&found).await {
+            if only_split_brain(&found, &all).await {
                 let volume = found[0].volume.as_deref().unwrap_or_default();
                 let what = format!(
                     "Files of {volume} are in split-brain, and nobody but you can say which copy is right: 'gluster \
@@ -153,7 +153,7 @@ async fn healed(daemon: &RunningDaemon, awaited: &AwaitedBricks, json: bool) -> 
     Ok(())
 }
 
-async fn only_split_brain(found: &[&Finding]) -> bool {
+async fn only_split_brain(found: &[&Finding], bricks: &[String]) -> bool {
     let host = RealHost::new(Dirs::default());
     let volumes: BTreeSet<&str> =
         found.iter().filter_map(|found| found.volume.as_deref()).collect();
@@ -162,7 +162,7 @@ async fn only_split_brain(found: &[&Finding]) -> bool {
         let ask = ask.args(["--mode=script", "volume", "heal", volume, "info", "summary", "--xml"]);
         let said = host.output(&ask, SUMMARY_TIMEOUT, SUMMARY_BYTES_MAX).await;
         let is_split = said.is_ok_and(|(exit, text)| {
-            exit.is_success() && nobody_heals(&String::from_utf8_lossy(&text))
+            exit.is_success() && nobody_heals(&String::from_utf8_lossy(&text), bricks)
         });
         if !is_split {
             return false;
@@ -171,8 +171,12 @@ async fn only_split_brain(found: &[&Finding]) -> bool {
     true
 }
 
-/// Whether all entries of 'heal info summary' are in split-brain.
-fn nobody_heals(summary: &str) -> bool {
+/// Whether all entries that 'heal info summary' has for these `bricks` are in split-brain. Other sets of the volume may lack a brick.
+fn nobody_heals(summary: &str, bricks: &[String]) -> bool {
+    let escaped = |it: &String| it.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    let names = Vec::from_iter(bricks.iter().map(|it| format!("<name>{}</name>", escaped(it))));
+    let is_awaited = |part: &&str| names.iter().any(|name| part.contains(name));
+    let summary: String = summary.split("</brick>").filter(is_awaited).collect();
     let sum = |name: &str| -> u64 {
         let begin = format!("<{name}>");
         let counts = summary.split(&begin).skip(1);
@@ -203,7 +207,9 @@ mod tests {
                 pending + split
             )
         };
+        let nobody_heals = |summary: &str| nobody_heals(summary, &["node1:/srv/b/s1".to_owned()]);
         assert!(nobody_heals(&(summary(0, 1) + &summary(0, 1))));
+        assert!(nobody_heals(&(summary(0, 1) + &summary(2, 0).replace("s1", "s12"))));
         assert!(!nobody_heals(&(summary(0, 1) + &summary(2, 1))));
         assert!(!nobody_heals(&summary(0, 0)) && !nobody_heals(""));
     }

@@ -101,6 +101,13 @@ impl Commands {
             let is_off_root = !force && step.request.str("volname") != Some(SHARED_STORAGE);
             let step = step.with_some(REFUSES_ROOT_DEVICE, is_off_root.then_some(1));
             self.give(author, &step).await?;
+            // The same probe would be the next step for ever.
+            if member(&self.engine.store().view(), new).is_none() {
+                return Err(Refusal::staged(format!(
+                    "No member is called {new} after its probe, as when that is this node. Give the name that 'gluster pool list' \
+                     shows on another node"
+                )));
+            }
             done = Some(step.words);
         }
         let left = steps.into_iter().map(|step| step.words).collect();
@@ -228,18 +235,27 @@ fn check_brick(
             volume.name
         ));
     }
-    let mut sets = volume.bricks.chunks(volume.layout.leaf());
-    let set = sets.find(|set| set.contains(brick)).unwrap_or_default();
-    if let Some(other) = set.iter().find(|other| Some(other.node) == to) {
-        return no(format!(
-            "{new} has {} already, of the same set of {} as {}: both would be lost with one machine. 'gluster volume \
-             replace-brick' puts the brick where you want it",
-            other.spec(),
-            volume.name,
-            brick.spec()
-        ));
-    }
-    Ok(())
+    let Some(other) = unfit_neighbour(volume, brick, to) else { return Ok(()) };
+    let has = if other.node == brick.node { "would get" } else { "has" };
+    no(format!(
+        "{new} {has} {} too, of the same set of {} as {}: both would be lost with one machine. 'gluster volume replace-brick' \
+         puts the brick where you want it",
+        other.spec(),
+        volume.name,
+        brick.spec()
+    ))
+}
+
+/// A brick of the set that would share the machine `to` with `brick`, and must not. The answer is the same before each step.
+///
+/// A dispersed set may have as many bricks on a machine as it can lose, as with 4 + 2 on three nodes. They move one after the other, so
+/// those on `to` that have replaced others are in nobody's way.
+fn unfit_neighbour<'v>(volume: &'v Volume, brick: &Brick, to: Option<NodeId>) -> Option<&'v Brick> {
+    let set = volume.bricks.chunks(volume.layout.leaf()).find(|set| set.contains(brick))?;
+    let is_neighbour = |it: &&Brick| *it != brick && (it.node == brick.node || Some(it.node) == to);
+    let mut neighbours = set.iter().filter(is_neighbour);
+    let can_be_lost = neighbours.clone().count() < volume.layout.redundancy as usize;
+    neighbours.find(|it| !can_be_lost || it.node != brick.node && it.resets == 0)
 }
 
 /// No member goes that has bricks of snapshots, or a thin arbiter.
@@ -263,7 +279,7 @@ fn obstacle(view: &View, old: &str, from: NodeId) -> Option<String> {
 }
 
 /// Pure. A set that has lost a brick with the old node is not waited for: it cannot be healed before it has
-/// another one.
+/// another one. Nor does it wait for other sets, which may have files that nobody can heal.
 fn awaited(view: &View, old: &str, new: &str) -> AwaitedBricks {
     let (from, to) = (member(view, old), member(view, new));
     let mut awaited = AwaitedBricks::default();
@@ -272,8 +288,10 @@ fn awaited(view: &View, old: &str, new: &str) -> AwaitedBricks {
         // One that has been put in another one's place.
         let is_new = |brick: &Brick| Some(brick.node) == to && brick.resets > 0;
         if set.iter().any(|brick| Some(brick.node) == from) {
-            let is_up = from.is_some_and(|node| view.alive.contains(&node));
-            awaited.leaving.extend(names.filter(|_| is_up));
+            if !from.is_some_and(|node| view.alive.contains(&node)) {
+                return AwaitedBricks::default();
+            }
+            awaited.leaving.extend(names);
         } else if set.iter().any(is_new) {
             awaited.joined.extend(names);
             let source = |brick: &Brick| {
@@ -373,6 +391,33 @@ mod tests {
     }
 
     #[test]
+    fn bricks_of_one_set_are_all_moved_or_none() {
+        let new = NodeId(uuid::Uuid::from_u128(3));
+        // The last two bricks are on the old node, but for those that are on the new one with so many resets.
+        let bricks_left = |layout: Layout, on_new: &[(usize, u64)]| {
+            let mut v = volume("v", &["/a", "/b", "/c", "/d", "/e", "/f"][..layout.leaf()]);
+            v.layout = layout;
+            v.bricks.iter_mut().rev().take(2).for_each(|brick| brick.node = OTHER);
+            for (at, resets) in on_new {
+                (v.bricks[*at].node, v.bricks[*at].resets) = (new, *resets);
+            }
+            let mut view = with_other(view(vec![v]));
+            let peer =
+                Peer { id: new, hostnames: vec!["new".into()], state: PeerState::Befriended };
+            Arc::make_mut(&mut view.peers).insert(new, peer);
+            plan(&view, "other", "new", None).ok().map(|plan| plan.steps.len() - 1)
+        };
+        let dispersed =
+            Layout { kind: Kind::Disperse, disperse: 6, redundancy: 2, ..Layout::DISTRIBUTE };
+        assert_eq!(bricks_left(dispersed, &[]), Some(2));
+        assert_eq!(bricks_left(dispersed, &[(4, 1)]), Some(1));
+        assert_eq!(bricks_left(dispersed, &[(4, 0)]), None);
+        assert_eq!(bricks_left(dispersed, &[(0, 1)]), None);
+        let copies = Layout { kind: Kind::Replicate, replica: 3, ..Layout::DISTRIBUTE };
+        assert_eq!(bricks_left(copies, &[]), None);
+    }
+
+    #[test]
     fn no_member_is_picked_of_two_that_have_one_name() {
         let mut view = with_other(view(vec![]));
         let id = NodeId(uuid::Uuid::from_u128(3));
@@ -426,16 +471,19 @@ mod tests {
         let mut view = with_other(view(vec![v, w]));
         Arc::make_mut(&mut view.peers).insert(new, peer);
         let owned = |names: [&str; 2]| names.map(str::to_owned).to_vec();
+        assert_eq!(
+            awaited(&view, "other", "new"),
+            AwaitedBricks::default(),
+            "the old node is dead"
+        );
+        view.alive.insert(OTHER);
         let sources = awaited(&view, "other", "new").sources;
         assert!(
             matches!(&sources[..], [set] if set.len() == 1 && set[0].0 == "h:/a"),
             "{sources:?}"
         );
-        let dead = AwaitedBricks { leaving: vec![], joined: owned(["h:/a", "h:/b"]), sources };
-        assert_eq!(awaited(&view, "other", "new"), dead);
-        view.alive.insert(OTHER);
-        let up = AwaitedBricks { leaving: owned(["h:/c", "h:/d"]), ..dead };
-        assert_eq!(awaited(&view, "other", "new"), up);
+        let (leaving, joined) = (owned(["h:/c", "h:/d"]), owned(["h:/a", "h:/b"]));
+        assert_eq!(awaited(&view, "other", "new"), AwaitedBricks { leaving, joined, sources });
     }
 
     #[test]

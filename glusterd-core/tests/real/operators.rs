@@ -394,6 +394,9 @@ fn a_node_takes_a_dead_ones_place() {
     must(field.node(4), "umount /srv/b/v && rmdir /srv/b/v");
     let mistyped = field.node(1).sh("glusterd node replace nod3 node4 --yes");
     assert!(mistyped.exit != 0 && mistyped.err.contains("is no member"), "{mistyped:?}");
+    let own_name =
+        field.node(1).sh("timeout 20 glusterd node replace node3 localhost --yes | tail -3");
+    assert!(own_name.err.contains("No member is called localhost"), "{own_name:?}");
     let done = field.node(1).sh_within(SETTLE * 6, replace);
     assert!(done.exit == 0 && done.out.ends_with("node4 is in the place of node3\n"), "{done:?}");
     assert_eq!(field.node(4).sh("cat /srv/b/v/f* | wc -l").out, "50\n", "{done:?}");
@@ -412,6 +415,22 @@ fn a_node_takes_a_dead_ones_place() {
     });
     field.until("no brick", SETTLE, |field| field.node(3).sh("pgrep -x glusterfsd").exit == 1);
     assert_ne!(field.client.sh("mkdir /mnt/old && mount -t glusterfs node3:/v /mnt/old").exit, 0);
+}
+
+#[test]
+fn a_node_takes_both_bricks_that_a_dead_one_had_of_a_dispersed_set() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 4), 3);
+    field.must(1, "volume create v disperse 6 redundancy 2 node{1,2,3}:/srv/b/{a,b} force");
+    field.must(1, "volume start v");
+    field.mount("v");
+    must(&field.client, "for i in $(seq 20); do echo $i > /mnt/m/f$i; done");
+    field.cut_power(3);
+    field.until("the node is away", SETTLE, |it| {
+        it.node(1).sh("glusterd health").out.contains("node3 is away")
+    });
+    let done = field.node(1).sh_within(SETTLE * 6, "glusterd node replace node3 node4 --yes");
+    assert!(done.exit == 0 && done.out.ends_with("node4 is in the place of node3\n"), "{done:?}");
+    assert_eq!(field.node(4).sh("find /srv/b/{a,b}/f* -size +0 | wc -l").out, "40\n", "{done:?}");
 }
 
 /// Only the node of the good copy says what the new brick lacks.
