@@ -69,6 +69,22 @@ async fn refuse_unhealed(cx: &PlanContext<'_>, snapshot: &VolumeSnapshot) -> Res
     )))
 }
 
+/// The snapshot's volume without what has happened to the original.
+fn inherited(snapshot: &VolumeSnapshot) -> Volume {
+    Volume {
+        status: Status::Created,
+        version: 1,
+        restored_from_snap: snapshot.id,
+        snapshot: None,
+        start_epoch: 0,
+        forced_at: Vec::new(),
+        task: None,
+        // Stock's daemon notes them in its snapshots. A clone with them could be started to overwrite the original's copy at the other site.
+        sessions: Vec::new(),
+        ..(*snapshot.volume).clone()
+    }
+}
+
 #[async_trait]
 impl Operation for CloneSnapshot {
     fn access(&self) -> Access {
@@ -95,17 +111,10 @@ impl Operation for CloneSnapshot {
         let clone = Volume {
             name: name.clone(),
             id: VolumeId(new.id),
-            status: Status::Created,
             bricks: new.bricks,
             options,
             credentials: Credentials { username: user.to_string(), password: password.to_string() },
-            version: 1,
-            restored_from_snap: snapshot.id,
-            snapshot: None,
-            start_epoch: 0,
-            forced_at: Vec::new(),
-            task: None,
-            ..(**source).clone()
+            ..inherited(snapshot)
         };
         reply.set_str("snapuuid", clone.id.to_string());
         for number in 0..clone.bricks.len() {
@@ -125,6 +134,13 @@ impl Operation for CloneSnapshot {
 mod tests {
     use super::*;
     use crate::supervise::sample;
+
+    #[test]
+    fn a_clone_of_stocks_snapshot_replicates_nowhere() {
+        let mut snapshot = sample::snapshot("s", "v");
+        Arc::make_mut(&mut snapshot.volume).sessions.push(sample::session("far::sv"));
+        assert_eq!(inherited(&snapshot).sessions, []);
+    }
 
     #[test]
     fn a_clone_is_not_exported() {

@@ -32,7 +32,7 @@ fn restored(volume: &Volume, snapshot: &VolumeSnapshot) -> Volume {
         None => drop(options.remove(SCHEDULE)),
     }
     keep_protection(&volume.options, &mut options);
-    Volume {
+    let mut after = Volume {
         name: volume.name.clone(),
         id: volume.id,
         // Whoever was let into the snapshot must not get the volume with it.
@@ -48,7 +48,13 @@ fn restored(volume: &Volume, snapshot: &VolumeSnapshot) -> Volume {
         task: None,
         sessions: volume.sessions.iter().map(stopped).collect(),
         ..(**copy).clone()
+    };
+    // Stock's daemon leaves it out of its snapshots. No command adds one later, so the volume had it then.
+    if volume.thin_arbiter.is_some() && copy.thin_arbiter.is_none() && copy.layout.replica == 2 {
+        after.thin_arbiter.clone_from(&volume.thin_arbiter);
+        after.layout.thin_arbiter = volume.layout.thin_arbiter;
     }
+    after
 }
 
 /// Workers would overwrite the other site's files with the snapshot's older ones as soon as the volume is started.
@@ -149,7 +155,7 @@ impl Operation for RestoreSnapshot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Peer, PeerState, SnapshotName, SnapshotOf, Status};
+    use crate::model::{Peer, PeerState, SnapshotName, SnapshotOf, Status, ThinArbiter};
     use crate::ops::scripted::ScriptedNodes;
     use crate::ops::{BrickSpace, NodeResponse};
     use crate::supervise::sample;
@@ -169,6 +175,17 @@ mod tests {
         let Edit::PutVolume(after) = &commit.edits[0] else { panic!("{commit:?}") };
         assert!(after.options.is_on("changelog.changelog"));
         assert_eq!(after.sessions[0].state, ReplicationState::Stopped);
+    }
+
+    #[test]
+    fn the_thin_arbiter_stays_that_stocks_snapshot_lacks() {
+        let mut volume = sample::volume("v", &["/a", "/b"]);
+        let snapshot =
+            VolumeSnapshot { volume: Arc::new(volume.clone()), ..sample::snapshot("s", "v") };
+        volume.thin_arbiter = Some(ThinArbiter { host: "t".into(), path: "/t".into() });
+        volume.layout.thin_arbiter = 1;
+        let after = restored(&volume, &snapshot);
+        assert_eq!((after.thin_arbiter, after.layout), (volume.thin_arbiter, volume.layout));
     }
 
     #[test]
