@@ -27,7 +27,8 @@ pub(super) struct CreateSession {
     force: bool,
     push_pem: bool,
     verify: bool,
-    port: u32,
+    /// `None`: the command names none.
+    port: Option<u32>,
 }
 
 impl CreateSession {
@@ -38,7 +39,7 @@ impl CreateSession {
             force: flag("force"),
             push_pem: flag("push_pem"),
             verify: !flag("no_verify"),
-            port: dict.int("ssh_port").unwrap_or(SSH_PORT),
+            port: dict.int("ssh_port"),
         }
     }
 
@@ -68,7 +69,7 @@ impl CreateSession {
                 user: target.login().to_owned(),
                 host: target.host.clone(),
                 remote: target.volume.to_string(),
-                port: self.port,
+                port: self.port.unwrap_or(SSH_PORT),
             };
             let found = cx.ask_here(asked).await;
             let found = found.map_err(|error| Refusal::staged(error.text()))?;
@@ -104,7 +105,7 @@ impl CreateSession {
         let same = volume.sessions.iter().find(|session| session.remote_id == remote_id);
         let found = known(volume, target).or(same);
         let Some(found) = found else {
-            let mut session = ReplicationSession {
+            return Ok(ReplicationSession {
                 number: next_number(&volume.sessions),
                 owner: view.me,
                 secondary: target.clone(),
@@ -113,11 +114,7 @@ impl CreateSession {
                 starts: 0,
                 settings: Vec::new(),
                 may_be_incomplete: false,
-            };
-            if self.port != SSH_PORT {
-                session.set("ssh-port", Some(&self.port.to_string()));
-            }
-            return Ok(session);
+            });
         };
         if found.secondary == *target {
             return Ok(ReplicationSession { remote_id, ..found.clone() });
@@ -146,7 +143,7 @@ impl CreateSession {
             target.login(),
             target.host,
             target.volume,
-            self.port
+            self.port.unwrap_or(SSH_PORT)
         );
         CommandHooks::gsync_create(&self.named.primary, words)
     }
@@ -230,6 +227,9 @@ impl Operation for CreateSession {
         }
         let remote_id = self.remote_id(cx, &target).await?;
         let mut session = self.session(cx.view, volume, &target, remote_id)?;
+        if let Some(port) = self.port {
+            session.set("ssh-port", (port != SSH_PORT).then(|| port.to_string()).as_deref());
+        }
         if let Some(why) = why_by_tar(cx, &session).await {
             session.set(BY_TAR.0, Some(BY_TAR.1));
             said.push(format!("Files are sent by tar, not by rsync: {why}"));

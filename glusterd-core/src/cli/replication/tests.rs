@@ -198,6 +198,12 @@ fn what_stock_says_of_others_besides() {
     assert_eq!(site.ask(&[("type", "1")]), (-1, gone.to_owned()));
     assert_eq!(site.ask(&[("type", "6"), ("ssh_port", "2222")]).0, 0);
     assert_eq!(site.volume().sessions[0].setting("ssh-port"), Some("2222"));
+    for (named, kept) in [(Some("2200"), Some("2200")), (None, Some("2200")), (Some("22"), None)] {
+        let mut again = vec![("type", "6"), ("force", "1")];
+        again.extend(named.map(|port| ("ssh_port", port)));
+        assert_eq!(site.ask(&again).0, 0);
+        assert_eq!(site.volume().sessions[0].setting("ssh-port"), kept);
+    }
     let other = ("secondary", "geo@node3::sv");
     let (ret, text) = site.ask(&[("type", "1"), other]);
     assert!(ret == -1 && text.ends_with("has not been created. Please create session and retry."));
