@@ -234,7 +234,8 @@ fn shared_storage(pairs: &[(String, String)]) -> Option<&str> {
 /// What the scripts need that make this volume.
 fn storage_arguments(cx: &PlanContext<'_>, pairs: &[(String, String)]) -> Vec<String> {
     let Some(value) = shared_storage(pairs) else { return Vec::new() };
-    let family = cx.node.address_family.as_ref().filter(|_| value == "enable");
+    // The script mounts by IPv6 if it gets this argument, whatever its value is.
+    let family = cx.node.address_family.as_ref().filter(|it| value == "enable" && *it == "inet6");
     let family = family.map(|family| format!("transport.address-family={family}"));
     std::iter::once(NODE_ARGUMENT.to_owned()).chain(family).collect()
 }

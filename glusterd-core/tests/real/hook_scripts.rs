@@ -53,6 +53,23 @@ fn shared_storage_is_made_and_mounted() {
     }
 }
 
+/// Stock's daemon says success, and its script tries to mount by IPv6.
+#[test]
+fn shared_storage_is_mounted_where_ipv4_is_named_in_the_settings() {
+    let field = Field::new(Plan::of(Backend::Local, 2));
+    own_etc(&field);
+    let name =
+        "sed -i '/^end-volume/i option transport.address-family inet' /etc/glusterfs/glusterd.vol";
+    for node in field.all() {
+        must(field.node(node), name);
+        field.start(node);
+    }
+    field.form_pool(2);
+    field.must(1, "volume set all cluster.enable-shared-storage enable");
+    let mounted = |node| field.node(node).sh("mountpoint -q /run/gluster/shared_storage").exit == 0;
+    field.until("mounted everywhere", SETTLE, |field| field.all().all(mounted));
+}
+
 /// As a gateway with Samba is.
 #[test]
 fn a_share_is_not_said_to_be_closed_before_a_node_without_bricks_has_heard_of_it() {
