@@ -153,6 +153,10 @@ impl Operation for Bitrot {
         Access::change_if(!self.is_live(), &self.volume)
     }
 
+    fn can_do_without_lost_node(&self) -> bool {
+        self.op == op::STATUS
+    }
+
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let volume = common::volume(cx.view, &self.volume)?;
         self.check(volume)?;

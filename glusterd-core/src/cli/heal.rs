@@ -199,6 +199,10 @@ impl Operation for Heal {
         Access::change_if(self.op >= op::ENABLE, &self.volume)
     }
 
+    fn can_do_without_lost_node(&self) -> bool {
+        self.op >= op::ENABLE
+    }
+
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let volume = handler_volume(cx.view, &self.volume)?;
         let switch = self.switch(volume)?;

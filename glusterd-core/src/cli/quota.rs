@@ -313,6 +313,10 @@ impl Operation for QuotaCommand {
         Access::change_if(!self.is_list(), &self.volume)
     }
 
+    fn can_do_without_lost_node(&self) -> bool {
+        true
+    }
+
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let volume = common::volume(cx.view, &self.volume)?;
         self.check(cx, volume)?;

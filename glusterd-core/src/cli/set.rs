@@ -84,6 +84,10 @@ impl Operation for SetVolume {
         }
     }
 
+    fn can_do_without_lost_node(&self) -> bool {
+        true
+    }
+
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let (volume, pairs, special) = match self {
             SetVolume::Set { volume, pairs, special } => (volume, pairs, *special),

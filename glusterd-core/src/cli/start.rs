@@ -58,6 +58,10 @@ impl Operation for StartVolume {
         Access::Change(self.volume.clone())
     }
 
+    fn can_do_without_lost_node(&self) -> bool {
+        true
+    }
+
     async fn run(&self, cx: &PlanContext<'_>, reply: &mut Dict) -> Result<Option<Commit>, Refusal> {
         let volume = common::volume(cx.view, &self.volume)?;
         if volume.is_started() && !self.force {

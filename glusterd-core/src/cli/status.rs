@@ -150,6 +150,10 @@ impl VolumeStatus {
     ) -> Result<(), Refusal> {
         let detail = self.has(flag::DETAIL);
         let status = PoolStatus::ask(cx, cx.alive(), volume.name.as_str(), detail).await?;
+        // As in stock the reply then has no counts, by which the CLI exits with an error.
+        if brick.is_some_and(|at| status.node(volume.bricks[at].node).is_none()) {
+            return Ok(());
+        }
         let shown = self.shown(volume, brick);
         let (mut count, begins) = shown.add(cx, &status, reply);
         if self.has(flag::LIVE) {

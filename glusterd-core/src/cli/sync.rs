@@ -5,6 +5,7 @@
 
 use super::common::CommandArgs;
 use super::hosts::HostTable;
+use super::set::of_node;
 use crate::model::Refusal;
 use crate::ops::{Commit, Operation, PlanContext};
 use crate::rpc::Dict;
@@ -13,6 +14,8 @@ use async_trait::async_trait;
 /// SYNC_VOLUME.
 pub struct SyncVolume {
     host: String,
+    /// `None`: all of them.
+    volume: Option<String>,
 }
 
 impl SyncVolume {
@@ -21,7 +24,7 @@ impl SyncVolume {
         if !dict.contains("volname") && !dict.contains("flags") {
             return Err(Refusal::handler("Failed to get volume name or flags"));
         }
-        Ok(SyncVolume { host })
+        Ok(SyncVolume { host, volume: dict.str("volname").map(str::to_owned) })
     }
 }
 
@@ -37,7 +40,12 @@ impl Operation for SyncVolume {
             Some(node) if !cx.view.alive.contains(&node) => {
                 Err(Refusal::staged(format!("{}, is not connected at the moment", self.host)))
             }
-            Some(_) => Ok(None),
+            Some(node) => match self.volume.as_ref().filter(|it| cx.view.volume(it).is_none()) {
+                Some(name) => {
+                    Err(of_node(cx, node, Refusal::staged(format!("Volume {name} does not exist"))))
+                }
+                None => Ok(None),
+            },
         }
     }
 }

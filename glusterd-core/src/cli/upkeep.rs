@@ -9,7 +9,7 @@ use super::common::{
 use super::hosts::find_brick;
 use crate::model::{Brick, NodeId, Refusal};
 use crate::ops::{
-    Access, CallBrick, ClearLocks, Commit, DumpState, Operation, PlanContext, RotateLog,
+    Access, CallBrick, ClearLocks, Commit, DumpState, NodeError, Operation, PlanContext, RotateLog,
 };
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
@@ -151,7 +151,10 @@ impl Operation for Barrier {
             |brick: &Brick| (brick.node, CallBrick::new(volume, brick, BrickProc::BARRIER, &input));
         let reached = volume.bricks.iter().filter(|brick| cx.view.alive.contains(&brick.node));
         let calls: Vec<(NodeId, CallBrick)> = reached.map(call).collect();
-        answered(cx.ask_each(calls).await, "Failed to reconfigure barrier.")?;
+        let mut responses = cx.ask_each(calls).await;
+        // Bricks refuse the value that they have, so the command cannot be planned again without a node that has gone meanwhile.
+        responses.retain(|(_, it)| !it.as_ref().is_err_and(NodeError::is_gone));
+        answered(responses, "Failed to reconfigure barrier.")?;
         common::put_id(cx.view, &self.volume, reply);
         let mut after = volume.clone();
         after.options.set("features.barrier", &self.value);

@@ -135,6 +135,13 @@ impl<'a> PlanContext<'a> {
         self.silences.lock().iter().any(|it| had_outage || it.is_own_outage())
     }
 
+    /// Whether a response was missed because its node has gone, and there is time for a plan from the view `now`, which lacks a node.
+    pub(super) fn has_lost_node(&self, now: &View) -> bool {
+        self.silences.lock().iter().any(NodeError::is_gone)
+            && !self.view.alive.is_subset(&now.alive)
+            && Instant::now() < self.until
+    }
+
     pub(super) fn into_undo(self) -> Vec<(NodeId, NodeRequest)> {
         self.undo.into_inner()
     }
@@ -249,6 +256,12 @@ pub trait Operation: Send + Sync {
 
     /// Of a command that moves files: a node that has gone since it was given still counts as up, so that its silence is refused.
     fn needs_node_that_has_just_gone(&self) -> bool {
+        false
+    }
+
+    /// If it is refused after a node's session has ended while that node was asked, it is planned again without the node. What it has
+    /// asked until then must be harmless to ask again.
+    fn can_do_without_lost_node(&self) -> bool {
         false
     }
 

@@ -31,6 +31,10 @@ impl<C: Fn(&View) -> Result<(), Refusal> + Send + Sync> Operation for Conditiona
         self.operation.needs_node_that_has_just_gone()
     }
 
+    fn can_do_without_lost_node(&self) -> bool {
+        self.operation.can_do_without_lost_node()
+    }
+
     fn locks(&self) -> Vec<String> {
         self.operation.locks()
     }

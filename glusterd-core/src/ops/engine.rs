@@ -141,12 +141,15 @@ impl Engine {
             health.mark_unchanged();
             let decided = op.run(&cx, &mut filled).await;
             let was_cut_off = cx.was_cut_off(health.has_changed().unwrap_or(true));
-            let undo = cx.into_undo();
+            let (has_lost_node, undo) = (cx.has_lost_node(&self.store.view()), cx.into_undo());
             let commit = match decided {
                 Ok(Some(commit)) if !commit.is_note() => commit,
                 other => {
-                    *reply = filled;
                     self.nodes.undo(&undo, until).await;
+                    if other.is_err() && has_lost_node && op.can_do_without_lost_node() {
+                        continue;
+                    }
+                    *reply = filled;
                     return other.map(|commit| commit.and_then(|it| it.note).unwrap_or_default());
                 }
             };
@@ -173,10 +176,7 @@ impl Engine {
                 }
                 Err(CommitError::Conflict) => {
                     self.nodes.undo(&undo, until).await;
-                    if Instant::now() >= until {
-                        return Err(busy());
-                    }
-                    self.newer_than(&versioned, until).await;
+                    self.after_conflict(&versioned, until).await?;
                 }
                 Err(error) => {
                     if matches!(error, CommitError::Refused(_)) {
@@ -186,6 +186,15 @@ impl Engine {
                 }
             }
         }
+    }
+
+    /// Waits for the change with which a commit has conflicted.
+    async fn after_conflict(&self, seen: &VersionedView, until: Instant) -> Result<(), Refusal> {
+        if Instant::now() >= until {
+            return Err(busy());
+        }
+        self.newer_than(seen, until).await;
+        Ok(())
     }
 
     /// The view for another plan, after so many whose questions to nodes were cut off.

@@ -60,3 +60,46 @@ fn nodes_are_asked_without_the_coordination_service() {
         });
     }
 }
+
+/// The node's session outlives its daemon by ten seconds.
+#[test]
+fn commands_right_after_another_daemon_was_killed_do_without_it() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 3), 3);
+    for volume in ["a", "b", "c", "d"] {
+        field.must(1, &format!("volume create {volume} replica 3 node{{1,2,3}}:/srv/b/{volume}"));
+        field.must(1, &format!("volume start {volume}"));
+    }
+    field.must(1, "volume quota d enable");
+    field.must(1, "volume bitrot d enable");
+    field.must_soon(1, "volume bitrot d scrub status");
+    let commands = [
+        "volume set a cluster.halo-enabled no",
+        "volume start b force",
+        "volume barrier c enable",
+        "volume quota d limit-usage / 1GB",
+        "volume bitrot d scrub status",
+    ];
+    field.kill(3);
+    let failed = std::thread::scope(|scope| {
+        let given = commands.map(|line| scope.spawn(|| field.gluster(1, line)));
+        Vec::from_iter(given.into_iter().map(|it| it.join().unwrap()).filter(|it| it.exit != 0))
+    });
+    assert!(failed.is_empty(), "{failed:?}");
+}
+
+/// Stock's daemon answers in the same way.
+#[test]
+fn a_brick_whose_node_is_away_and_a_volume_that_is_missing_give_errors() {
+    let field = Field::pool(Plan::of(Backend::Etcd, 2), 2);
+    field.must(1, "volume create v node{1,2}:/srv/b/v");
+    field.must(1, "volume start v");
+    field.must(1, "volume sync node2 v");
+    let synced = field.gluster(1, "volume sync node2 none").err;
+    field.node(2).end("TERM");
+    let status = field.gluster(1, "volume status v node2:/srv/b/v");
+    let missing =
+        "volume sync: failed: Staging failed on node2. Error: Volume none does not exist\n";
+    assert_eq!((status.exit, &*status.out, &*synced), (2, "", missing));
+    let xml = field.must(1, "volume status v node2:/srv/b/v --xml");
+    assert!(xml.ends_with("</cliOutput>\n") && !xml.contains("nodeCount"), "{xml}");
+}
