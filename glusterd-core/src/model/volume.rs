@@ -332,6 +332,15 @@ impl Volume {
         }
     }
 
+    /// For a volume out of a snapshot of `original`. No file has these, so a snapshot that stock's daemon has taken lacks them.
+    pub fn add_former_expressions(&mut self, original: &Volume) {
+        for former in &original.former_expressions {
+            if !self.former_expressions.contains(former) {
+                self.former_expressions.push(former.clone());
+            }
+        }
+    }
+
     /// Data is being moved, or a layout fixed.
     pub fn is_moving(&self) -> bool {
         self.task.as_ref().is_some_and(Task::is_running)

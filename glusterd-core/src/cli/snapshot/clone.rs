@@ -103,19 +103,19 @@ impl Operation for CloneSnapshot {
         for (number, brick) in new.bricks.iter_mut().enumerate() {
             brick.id = format!("{name}-client-{number}");
         }
-        let mut options = options_of_clone(source);
-        if let Some(parent) = cx.view.volumes.get(snapshot.parent()) {
-            keep_protection(&parent.options, &mut options);
-        }
         let [_, user, password, _] = cx.fresh;
-        let clone = Volume {
+        let mut clone = Volume {
             name: name.clone(),
             id: VolumeId(new.id),
             bricks: new.bricks,
-            options,
+            options: options_of_clone(source),
             credentials: Credentials { username: user.to_string(), password: password.to_string() },
             ..inherited(snapshot)
         };
+        if let Some(parent) = cx.view.volumes.get(snapshot.parent()) {
+            keep_protection(&parent.options, &mut clone.options);
+            clone.add_former_expressions(parent);
+        }
         reply.set_str("snapuuid", clone.id.to_string());
         for number in 0..clone.bricks.len() {
             reply.set_int(format!("clone1.brick{number}.status"), 1u32);

@@ -4,7 +4,7 @@
 //! then they are removed, except on ZFS. Facts: glusterd-snapshot.c:640-1130 (v10.3).
 
 use super::find;
-use super::taking::{BrickRefusals, NewBricks, Writers, plan, take};
+use super::taking::{BrickRefusals, NewBricks, Writers, fsid_of, plan, take};
 use crate::cli::absent_daemons::refuse_unstopped_sets;
 use crate::cli::common::{PRE_VALIDATION, all_done, holders};
 use crate::cli::exports::write_export;
@@ -54,6 +54,11 @@ fn restored(volume: &Volume, snapshot: &VolumeSnapshot) -> Volume {
         after.thin_arbiter.clone_from(&volume.thin_arbiter);
         after.layout.thin_arbiter = volume.layout.thin_arbiter;
     }
+    // Nor does it note their file systems. A node's bricks would count as sharing one, and `df` would show only a part.
+    for brick in after.bricks.iter_mut().filter(|brick| brick.fsid == 0) {
+        brick.fsid = brick.mount.as_ref().map_or(0, fsid_of);
+    }
+    after.add_former_expressions(volume);
     after
 }
 
@@ -155,7 +160,9 @@ impl Operation for RestoreSnapshot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Peer, PeerState, SnapshotName, SnapshotOf, Status, ThinArbiter};
+    use crate::model::{
+        BrickMount, Peer, PeerState, SnapshotName, SnapshotOf, Status, ThinArbiter,
+    };
     use crate::ops::scripted::ScriptedNodes;
     use crate::ops::{BrickSpace, NodeResponse};
     use crate::supervise::sample;
@@ -186,6 +193,21 @@ mod tests {
         volume.layout.thin_arbiter = 1;
         let after = restored(&volume, &snapshot);
         assert_eq!((after.thin_arbiter, after.layout), (volume.thin_arbiter, volume.layout));
+    }
+
+    #[test]
+    fn devices_and_former_expressions_count_that_stocks_snapshot_lacks() {
+        let (mut volume, mut copy) = (sample::volume("v", &[]), sample::volume("s", &["/a", "/b"]));
+        volume.former_expressions.push(["(.+)x".into(), "none".into()]);
+        for brick in &mut copy.bricks {
+            let [driver, fs_name, options, origin] = Default::default();
+            let mount = BrickMount { driver, device: brick.path.clone(), fs_name, options, origin };
+            (brick.fsid, brick.mount) = (0, Some(mount));
+        }
+        let snapshot = VolumeSnapshot { volume: Arc::new(copy), ..sample::snapshot("s", "v") };
+        let after = restored(&volume, &snapshot);
+        assert_ne!(after.bricks[0].fsid, after.bricks[1].fsid);
+        assert_eq!(after.former_expressions, volume.former_expressions);
     }
 
     #[test]

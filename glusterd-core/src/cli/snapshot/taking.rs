@@ -2,7 +2,7 @@
 
 use crate::cli::common::{COMMIT, PRE_VALIDATION, all_done, holders};
 use crate::host::Dirs;
-use crate::model::{Brick, NodeId, Refusal, UnownedBricks, Volume, errno};
+use crate::model::{Brick, BrickMount, NodeId, Refusal, UnownedBricks, Volume, errno};
 use crate::ops::{
     ClaimBricks, HoldWrites, NodeError, PlanContext, PlanSnapshot, PlannedBrick, TakeSnapshot,
 };
@@ -82,11 +82,15 @@ fn snapshot_of(brick: &Brick, index: usize, name: &str, planned: &PlannedBrick) 
     Some(Brick {
         id: brick.id.clone(),
         mount_dir: planned.mount_dir.clone(),
-        // Bricks share space where they share a device.
-        fsid: xxh64(mount.device.as_bytes(), 0),
+        fsid: fsid_of(&mount),
         mount: Some(mount),
         ..Brick::new(brick.node, brick.host.clone(), path)
     })
+}
+
+/// Bricks share space where they share a device.
+pub(super) fn fsid_of(mount: &BrickMount) -> u64 {
+    xxh64(mount.device.as_bytes(), 0)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
