@@ -404,6 +404,25 @@ fn a_node_that_has_moved_nothing_is_not_forgotten_with_its_leaving_brick() {
     check(&remove("2", &["h1:/b0", "h1:/new"]), &view, text, STAGED);
 }
 
+#[test]
+fn a_removal_that_cannot_move_all_files_any_more_is_stopped() {
+    let is_stopped = |op: RemoveBrick, view: &View| {
+        let after = committed(&op, view);
+        after.open_removal().is_none() && after.bricks.iter().all(|brick| !brick.decommissioned)
+    };
+    let view = with_leaving_set(DefragStatus::Complete);
+    assert!(is_stopped(remove("5", &["h1:/b2", "h2:/b3"]), &view), "no set stays");
+    let fewer_copies = || {
+        let pairs = [("command", "5"), ("count", "2"), ("replica-count", "1")];
+        let bricks = [("brick1", "h2:/b1"), ("brick2", "h2:/b3")];
+        RemoveBrick::parse(&request(&[&pairs[..], &bricks].concat())).unwrap()
+    };
+    assert!(!is_stopped(fewer_copies(), &view));
+    let mut view = with_leaving_set(DefragStatus::Started);
+    view.progress.remove(&(FRESH, node(2)));
+    assert!(is_stopped(fewer_copies(), &view), "h2 has not moved its share");
+}
+
 /// The nodes' records still say how it had ended, on every node and for every file.
 #[test]
 fn a_good_removal_stays_good_when_another_brick_is_replaced() {

@@ -29,6 +29,9 @@ use crate::store::{Edit, View};
 use async_trait::async_trait;
 use uuid::Uuid;
 
+/// Follows stock's refusal beside a session that runs. The bricks that stay do not log the files that were moved to them.
+const CHANGELOG_LEAVES: &str = "\nChanges that have not been sent yet leave with the bricks, and never reach the other site. Let each session run until \
+    'config checkpoint now' has completed before you stop it.";
 /// The pool's op-version from which stock removes bricks in the phases that have these words.
 const PRE_VALIDATED_SINCE: u32 = 80_000;
 /// Bricks in one request; the CLI's own word limit is far below.
@@ -183,7 +186,7 @@ impl RemoveBrick {
         after
     }
 
-    fn remove(&self, volume: &Volume, leaving: &Leaving) -> Volume {
+    fn remove(&self, view: &View, volume: &Volume, leaving: &Leaving) -> Volume {
         let mut after = volume.clone();
         let mut at = 0;
         after.bricks.retain(|_| {
@@ -203,8 +206,20 @@ impl RemoveBrick {
                 false => ended(task),
             }
         });
+        let has_no_target = after.bricks.iter().all(|brick| brick.decommissioned);
+        if has_no_target || leaving.replica.is_some() && loses_share(view, volume, &after) {
+            after.stop_removal();
+        }
         after
     }
+}
+
+/// Whether a node drops out of the open removal before it has moved its share of a set's files. The other nodes do not take that share over.
+fn loses_share(view: &View, before: &Volume, after: &Volume) -> bool {
+    before.open_removal().zip(after.open_removal()).is_some_and(|(task, left)| {
+        let dropped = &before.nodes_of_task(task) - &after.nodes_of_task(left);
+        dropped.iter().any(|node| !view.progress.contains_key(&(task.id, *node)))
+    })
 }
 
 /// Nobody can see which files a brick still has whose node is away. `text`: the brick as it was typed.
@@ -307,14 +322,15 @@ impl Operation for RemoveBrick {
                 after
             }
             RemovalAction::Commit => {
-                refuse_while_replicating(volume)?;
+                refuse_while_replicating(volume)
+                    .map_err(|no| Refusal::staged(no.text + CHANGELOG_LEAVES))?;
                 self.check_commit(cx.view, volume, &leaving)?;
                 for (text, at) in self.bricks.iter().zip(&leaving.positions) {
                     refuse_absent_node(cx.view, &volume.bricks[*at], text)?;
                 }
                 refuse_losses(cx, volume, &leaving.positions).await?;
                 refuse_lost_votes(cx, volume, &leaving.positions).await?;
-                self.remove(volume, &leaving)
+                self.remove(cx.view, volume, &leaving)
             }
             RemovalAction::Force => {
                 refuse_renumbered_locks(volume, &leaving.positions)?;
@@ -324,7 +340,7 @@ impl Operation for RemoveBrick {
                 refuse_last_copies(cx, volume, &status, &leaving.positions).await?;
                 refuse_last_intact(cx, volume, &status, &leaving.positions).await?;
                 refuse_lost_votes(cx, volume, &leaving.positions).await?;
-                let after = self.remove(volume, &leaving);
+                let after = self.remove(cx.view, volume, &leaving);
                 refuse_quorum_of_fewer(cx, volume, &after, &status).await?;
                 after
             }

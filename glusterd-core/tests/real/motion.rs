@@ -69,6 +69,18 @@ fn a_removed_bricks_files_move_to_the_others() {
     assert!(!sandbox.must("volume status v tasks").contains(id));
 }
 
+#[test]
+fn a_removal_is_over_when_the_last_set_that_stays_is_forced_out() {
+    let sandbox = filled("volume create v node1:/srv/b/a node1:/srv/b/b force");
+    sandbox.must("volume remove-brick v node1:/srv/b/a start");
+    sandbox.must("volume remove-brick v node1:/srv/b/b force");
+    let tasks = sandbox.must("volume status v tasks");
+    assert!(tasks.contains("There are no active volume tasks"), "{tasks}");
+    sandbox.until("its process has ended", MOVED, |it| it.sh("pgrep -f '[r]ebalance/v'").exit == 1);
+    sandbox.must("volume add-brick v node1:/srv/b/c force");
+    sandbox.must("volume rebalance v start");
+}
+
 /// Its node has died between the end of the removal and the commit.
 #[test]
 fn a_removal_is_committed_after_a_leaving_brick_was_replaced() {
