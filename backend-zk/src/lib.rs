@@ -5,7 +5,7 @@
 //! space's node in each multi ([`plan`]); costs a read before each write. Revisions of reads and
 //! linearizable reads: by a write that changes nothing, shared by all who ask at one time
 //! ([`client`]). Watches without loss: by reading changed keys again, and everything after a
-//! reconnect ([`follow`]). The client crate's defects are covered in [`conn`] and [`follow`].
+//! reconnect ([`follow`]). The client crate's defects are covered in [`conn`].
 //!
 //! Parameters: `ca`, `cert`, `key` (PEM files), `credentials` (a file `USER:PASSWORD`; digest
 //! scheme, and what we create is then for this user alone).

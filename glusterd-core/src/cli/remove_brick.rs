@@ -21,12 +21,15 @@ use super::replication::{refuse_renumbered_locks, refuse_while_replicating};
 use super::staying_bricks::{await_mounts_at_sets, refuse_unreached_sets};
 use super::thin_arbiter::refuse_lost_votes;
 use super::unmoved_files::refuse_unmoved_files;
-use crate::model::{Brick, Counts, DefragStatus, Kind, Progress, Refusal, Task, TaskKind, Volume};
+use crate::model::{
+    Brick, Counts, DefragStatus, Kind, NodeId, Progress, Refusal, Task, TaskKind, Volume,
+};
 use crate::ops::{Access, CommandHooks, Commit, GetStatus, NodeError, Operation, PlanContext};
 use crate::options::set_client_threads;
 use crate::rpc::Dict;
 use crate::store::{Edit, View};
 use async_trait::async_trait;
+use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// Follows stock's refusal beside a session that runs. The bricks that stay do not log the files that were moved to them.
@@ -207,19 +210,24 @@ impl RemoveBrick {
             }
         });
         let has_no_target = after.bricks.iter().all(|brick| brick.decommissioned);
-        if has_no_target || leaving.replica.is_some() && loses_share(view, volume, &after) {
+        // The other nodes of a set do not move the share of one that drops out.
+        let loses_share =
+            leaving.replica.is_some() && !unrecorded_nodes(view, volume, &after).is_empty();
+        if has_no_target || loses_share {
             after.stop_removal();
         }
         after
     }
 }
 
-/// Whether a node drops out of the open removal before it has moved its share of a set's files. The other nodes do not take that share over.
-fn loses_share(view: &View, before: &Volume, after: &Volume) -> bool {
-    before.open_removal().zip(after.open_removal()).is_some_and(|(task, left)| {
-        let dropped = &before.nodes_of_task(task) - &after.nodes_of_task(left);
-        dropped.iter().any(|node| !view.progress.contains_key(&(task.id, *node)))
-    })
+/// The nodes without a record that work on the open removal of `volume`, and not on that of `other`. None unless both have one.
+fn unrecorded_nodes(view: &View, volume: &Volume, other: &Volume) -> BTreeSet<NodeId> {
+    let Some((task, of_other)) = volume.open_removal().zip(other.open_removal()) else {
+        return BTreeSet::new();
+    };
+    let mut nodes = &volume.nodes_of_task(task) - &other.nodes_of_task(of_other);
+    nodes.retain(|node| !view.progress.contains_key(&(task.id, *node)));
+    nodes
 }
 
 /// Nobody can see which files a brick still has whose node is away. `text`: the brick as it was typed.
@@ -261,17 +269,13 @@ fn how_it_ended(view: &View, volume: &Volume, task: &Task) -> DefragStatus {
 /// Records that keep how a removal has ended when the change to `after` puts leaving bricks on other nodes. A node that gets some has
 /// nothing to move if the removal is complete, and one that loses them without a record has not moved its share.
 pub(super) fn carried_progress(view: &View, before: &Volume, after: &Volume) -> Vec<Edit> {
-    let (Some(task), Some(carried)) = (before.open_removal(), after.open_removal()) else {
-        return Vec::new();
-    };
-    let (former, present) = (before.nodes_of_task(task), after.nodes_of_task(carried));
+    let Some(task) = before.open_removal() else { return Vec::new() };
     let (nodes, status) = match how_it_ended(view, before, task) {
-        DefragStatus::Complete => (&present - &former, DefragStatus::Complete),
-        _ => (&former - &present, DefragStatus::Failed),
+        DefragStatus::Complete => (unrecorded_nodes(view, after, before), DefragStatus::Complete),
+        _ => (unrecorded_nodes(view, before, after), DefragStatus::Failed),
     };
     let record = |node| Progress { task: task.id, node, status, counts: Counts::default() };
-    let missing = nodes.into_iter().filter(|node| !view.progress.contains_key(&(task.id, *node)));
-    missing.map(record).map(Edit::PutProgress).collect()
+    nodes.into_iter().map(record).map(Edit::PutProgress).collect()
 }
 
 fn left_files(view: &View, task: &Task) -> bool {

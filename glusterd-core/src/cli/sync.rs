@@ -3,7 +3,7 @@
 //! Every node follows the coordinator, so what the command is for has happened already; it still refuses what
 //! stock refuses. Facts: glusterd-handler.c:2092-2190, glusterd-op-sm.c:1655 (v10.3).
 
-use super::common::CommandArgs;
+use super::common::{self, CommandArgs};
 use super::hosts::HostTable;
 use super::set::of_node;
 use crate::model::Refusal;
@@ -40,12 +40,10 @@ impl Operation for SyncVolume {
             Some(node) if !cx.view.alive.contains(&node) => {
                 Err(Refusal::staged(format!("{}, is not connected at the moment", self.host)))
             }
-            Some(node) => match self.volume.as_ref().filter(|it| cx.view.volume(it).is_none()) {
-                Some(name) => {
-                    Err(of_node(cx, node, Refusal::staged(format!("Volume {name} does not exist"))))
-                }
-                None => Ok(None),
-            },
+            Some(node) => {
+                let named = self.volume.as_ref().map(|name| common::volume(cx.view, name));
+                named.transpose().map(|_| None).map_err(|no| of_node(cx, node, no))
+            }
         }
     }
 }

@@ -4,6 +4,7 @@
 use super::ask::{RunningDaemon, from_json};
 use crate::health::{Finding, HEAL_WAITS, PoolHealth};
 use crate::host::{Command, Dirs, Host, RealHost};
+use crate::options::escape_xml;
 use crate::rpc::Xdr;
 use crate::rpc::operate::{OperatorProc, ReplaceNodeReq};
 use crate::serve::replace_node::{AwaitedBricks, NodeReplacement, ReplaceFlags};
@@ -173,8 +174,7 @@ async fn only_split_brain(found: &[&Finding], bricks: &[String]) -> bool {
 
 /// Whether all entries that 'heal info summary' has for these `bricks` are in split-brain. Other sets of the volume may lack a brick.
 fn nobody_heals(summary: &str, bricks: &[String]) -> bool {
-    let escaped = |it: &String| it.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-    let names = Vec::from_iter(bricks.iter().map(|it| format!("<name>{}</name>", escaped(it))));
+    let names = Vec::from_iter(bricks.iter().map(|it| format!("<name>{}</name>", escape_xml(it))));
     let is_awaited = |part: &&str| names.iter().any(|name| part.contains(name));
     let summary: String = summary.split("</brick>").filter(is_awaited).collect();
     let sum = |name: &str| -> u64 {

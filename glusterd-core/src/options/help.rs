@@ -35,9 +35,9 @@ pub fn help_xml(release: Release) -> String {
         let _ = write!(
             out,
             "<option><defaultValue>{}</defaultValue><description>{}</description><name>{}</name></option>",
-            escaped(default),
-            escaped(&text),
-            escaped(key)
+            escape_xml(default),
+            escape_xml(&text),
+            escape_xml(key)
         );
     }
     out.push_str("</options>\n");
@@ -66,7 +66,8 @@ fn documented(release: Release) -> impl Iterator<Item = OptionHelp> {
     })
 }
 
-fn escaped(text: &str) -> String {
+/// As the text of an element, the way libxml2 writes it for GlusterFS.
+pub fn escape_xml(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 

@@ -46,7 +46,7 @@ pub use facts::{NodeFacts, OldClient};
 pub use feature::{disable_bitrot, disable_quota, enable_bitrot, enable_inode_quota, enable_quota};
 pub use ganesha::{EXPORTED, end_export, ganesha_is_on, is_exported};
 pub use get::{Values, all_of_pool, all_of_volume, one_of_pool, one_of_volume};
-pub use help::{help_text, help_xml};
+pub use help::{escape_xml, help_text, help_xml};
 pub use map::OptionMap;
 pub use node::{TranslatorNode, check_nodes};
 pub use of_data::{

@@ -27,7 +27,11 @@ pub fn stop_needed(field: &Field, brick: &str) {
 }
 
 pub fn with_mounted(create: &str) -> Field {
-    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    with_mounted_in(Field::pool(Plan::of(Backend::Local, 3), 3), create)
+}
+
+/// `create` makes the volume `v`, which is then started and mounted.
+pub fn with_mounted_in(field: Field, create: &str) -> Field {
     field.must(1, create);
     field.must(1, "volume start v");
     field.mount("v");

@@ -53,7 +53,7 @@ fn shared_storage_is_made_and_mounted() {
     }
 }
 
-/// Stock's daemon says success, and its script tries to mount by IPv6.
+/// The hook script mounts by IPv6 if it is told of any address family.
 #[test]
 fn shared_storage_is_mounted_where_ipv4_is_named_in_the_settings() {
     let field = Field::new(Plan::of(Backend::Local, 2));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::field::{Backend, CLIENT, FLOATING, Field, Plan, SETTLE};
-use super::former_bricks::{must, refused, stop_needed, with_mounted};
+use super::former_bricks::{must, refused, stop_needed, with_mounted, with_mounted_in};
 use super::sandbox::{Kind, Sandbox};
 use super::writer::Writer;
 
@@ -84,10 +84,8 @@ fn a_removal_is_over_when_the_last_set_that_stays_is_forced_out() {
 /// Its node has died between the end of the removal and the commit.
 #[test]
 fn a_removal_is_committed_after_a_leaving_brick_was_replaced() {
-    let field = Field::pool(Plan::of(Backend::Etcd, 4), 4);
-    field.must(1, "volume create v replica 2 node{1,2}:/srv/b/v node{1,3}:/srv/b/w force");
-    field.must(1, "volume start v");
-    field.mount("v");
+    let create = "volume create v replica 2 node{1,2}:/srv/b/v node{1,3}:/srv/b/w force";
+    let field = with_mounted_in(Field::pool(Plan::of(Backend::Etcd, 4), 4), create);
     must(&field.client, "mkdir /mnt/m/d && for i in $(seq 40); do echo $i > /mnt/m/d/f$i; done");
     field.must(1, "volume remove-brick v node{1,3}:/srv/b/w start");
     field.until("the files have moved", MOVED, |it| {

@@ -3,7 +3,7 @@
 
 use super::documents::repository;
 use super::field::{Backend, Field, Plan, SETTLE};
-use super::former_bricks::must;
+use super::former_bricks::{must, with_mounted_in};
 use super::sandbox::{Done, Kind, Sandbox, assert_within};
 use super::service::own_settings;
 use serde_json::Value;
@@ -419,10 +419,8 @@ fn a_node_takes_a_dead_ones_place() {
 
 #[test]
 fn a_node_takes_both_bricks_that_a_dead_one_had_of_a_dispersed_set() {
-    let field = Field::pool(Plan::of(Backend::Etcd, 4), 3);
-    field.must(1, "volume create v disperse 6 redundancy 2 node{1,2,3}:/srv/b/{a,b} force");
-    field.must(1, "volume start v");
-    field.mount("v");
+    let create = "volume create v disperse 6 redundancy 2 node{1,2,3}:/srv/b/{a,b} force";
+    let field = with_mounted_in(Field::pool(Plan::of(Backend::Etcd, 4), 3), create);
     must(&field.client, "for i in $(seq 20); do echo $i > /mnt/m/f$i; done");
     field.cut_power(3);
     field.until("the node is away", SETTLE, |it| {
