@@ -1,6 +1,7 @@
 //! This node's files against the coordination service, record by record, after another daemon or an
 //! administrator has changed the files: what is taken over, and what somebody has to decide.
 
+use super::added_peers::without_added_peers;
 use super::decision::risk_line;
 use super::differences::{difference, risk_of_deletion, risks};
 use super::readdressed::{
@@ -154,7 +155,8 @@ impl Comparison<'_> {
         };
         // Limits and sessions change without a version.
         let of_info = now.digest ^ self.beside.get(name).map_or(0, |it| it.digest(files));
-        let state = |volume| volume_state(volume, view.op_version());
+        let files = &without_added_peers(files, there, view, sides);
+        let state = |volume: &Volume| volume_state(volume, view.op_version());
         if !has_diverged(sides)
             || files.id != there.id
             || of_info == taken.digest
@@ -211,10 +213,11 @@ impl Comparison<'_> {
     /// not be the later one. It decides nothing then that puts data or clients at risk.
     fn is_version_no_proof(&self, name: &VolumeName, sides: Sides) -> bool {
         let Some((files, now)) = self.files.volumes.get(name).zip(sides.now) else { return false };
-        let there = self.versioned.view.volumes.get(name);
+        let view = &self.versioned.view;
+        let is_risky = |it| !risks(&without_added_peers(files, it, view, sides), it).is_empty();
         self.was_apart()
             && sides.taken.is_none_or(|taken| taken.digest != now.digest)
-            && there.is_none_or(|there| !risks(files, there).is_empty())
+            && view.volumes.get(name).map(|it| &**it).is_none_or(is_risky)
     }
 
     async fn volume(&self, changed: &Changed<VolumeName>, found: &mut Compared) -> Result<()> {

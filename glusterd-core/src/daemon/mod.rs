@@ -3,6 +3,7 @@
 //! Start order: identity, coordinator, last known configuration, listeners, then ready; bricks and
 //! daemons come up behind it, as in stock.
 
+mod added_peers;
 mod address;
 mod answer;
 mod ask;

@@ -1,13 +1,14 @@
 //! What the name and the value of an option must not be, whichever option it is. Stock's daemon takes all of it.
 //!
-//! Pure. Facts: each pair is a line `KEY=VALUE` of the volume's files, and stock's daemon does not start with one that has no value or
-//! is too long (libglusterfs/src/store.c). Whoever reads a volfile gives what stands between backticks to a shell, also inside
+//! Pure. Facts: each pair is a line `KEY=VALUE` of the volume's files, and stock's daemon does not start with one that has no value
+//! (libglusterfs/src/store.c). Whoever reads a volfile gives what stands between backticks to a shell, also inside
 //! quotes (libglusterfs/src/graph.y) (v10.3).
 
 use crate::model::is_volfile_word;
 
-/// Of a line that stock's daemon reads in one piece, without its line break.
-const LINE_BYTES_MAX: usize = 8190;
+/// Without the line break. Stock's daemon crashes when it writes a longer line, which it does at its start
+/// (`_storeopts` in glusterd-store.c, v10.3 and v11.1).
+const LINE_BYTES_MAX: usize = 4091;
 
 /// # Errors
 /// The text for the user.
@@ -57,7 +58,7 @@ mod tests {
         check("user.note", "", "empty");
         check("user.a=b", "c", "be called");
         check("user.a", "b=c", "");
-        check("user.a", &"x".repeat(8183), "");
-        check("user.a", &"x".repeat(8184), "8190 bytes");
+        check("user.a", &"x".repeat(4084), "");
+        check("user.a", &"x".repeat(4085), "4091 bytes");
     }
 }

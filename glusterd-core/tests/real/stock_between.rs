@@ -731,3 +731,38 @@ fn a_node_that_returns_later_adds_its_limits_and_its_file_system() {
     field.must(1, "volume set a user.mark ours");
     assert!(field.node(2).read(file).contains("brick-fsid=4711"));
 }
+
+/// Stock's daemons add their peers to `auth.allow` at `replace-brick`, each other ones.
+#[test]
+fn no_node_is_held_for_the_names_that_stock_adds_to_the_allowed_clients() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    field.must(1, &format!("volume create a replica 3 {}", on_each_node("/srv/b/a")));
+    field.must(1, "volume set a auth.allow 10.*");
+    field.must(1, "volume start a");
+    field.mount("a");
+    let writer = Writer::begin(&field.client);
+    exchange_for_stock(&field);
+    field.must_soon(1, "volume replace-brick a node2:/srv/b/a node2:/srv/b/new commit force");
+    let list = |node| field.node(node).sh("grep ^auth.allow /var/lib/glusterd/vols/a/info").out;
+    assert_ne!(list(1), list(2));
+    exchange_for_ours(&field);
+    for node in NODES {
+        field.must_soon(node, &format!("volume set a user.by {node}"));
+    }
+    assert!(list(1).contains("=10.*,") && NODES.map(list) == [(); 3].map(|()| list(1)));
+    writer.end(&field.client);
+}
+
+/// Stock's daemon crashes when it writes a line of 4 KiB.
+#[test]
+fn stock_starts_with_the_longest_option_that_is_taken() {
+    let node = Sandbox::started(Kind::Ours);
+    node.must("volume create a node1:/srv/b/a force");
+    node.must("volume start a");
+    let set = |bytes: &usize| node.gluster(&format!("volume set a user.a {}", "x".repeat(*bytes)));
+    let longest = [8000, 4085, 4084].iter().find(|bytes| set(bytes).exit == 0).unwrap();
+    node.end("TERM");
+    assert_eq!(node.sh(STOCK).exit, 0);
+    node.must("volume set a user.b 1");
+    assert!(node.must("volume info a").contains(&"x".repeat(*longest)));
+}
