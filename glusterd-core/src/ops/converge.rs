@@ -299,10 +299,13 @@ impl Converger {
     }
 
     async fn work(self: Arc<Self>, volume: VolumeName, mut view: Arc<View>) {
+        let mut of_early_stop = Vec::new();
         loop {
             self.removed.await_mounts(&self.supervisor, &view, &volume).await;
-            let failures =
-                self.supervisor.converge(view.clone(), std::slice::from_ref(&volume)).await;
+            let waiting = || self.busy.lock().get(&volume).cloned().flatten();
+            let (mut failures, later) =
+                self.supervisor.converge_before(view.clone(), &volume, waiting).await;
+            failures.extend(std::mem::replace(&mut of_early_stop, later));
             if self.services_wait.swap(false, Ordering::Relaxed) {
                 (self.announce)(Readers::Services);
             }

@@ -22,6 +22,7 @@ mod counting;
 mod crash_report;
 mod detach_crashes;
 mod disk_reads;
+mod early_stops;
 mod first_quorum;
 mod folder_history;
 mod index_heal;

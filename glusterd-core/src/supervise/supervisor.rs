@@ -213,11 +213,22 @@ impl Supervisor {
         view: Arc<View>,
         volumes: &[VolumeName],
     ) -> Vec<Failure> {
+        let mut failures = self.converge_volumes(&view, volumes).await;
+        failures.extend(self.serve(view).await.iter().cloned());
+        failures
+    }
+
+    /// The same without the services.
+    pub(super) async fn converge_volumes(
+        self: &Arc<Self>,
+        view: &Arc<View>,
+        volumes: &[VolumeName],
+    ) -> Vec<Failure> {
         if view.freshness == Freshness::Current && !self.strays_ended.swap(true, Ordering::Relaxed)
         {
-            self.end_strays(&view).await;
-            self.end_stray_monitors(&view).await;
-            super::folder_history::FolderHistory::prune(&*self.host, &view).await;
+            self.end_strays(view).await;
+            self.end_stray_monitors(view).await;
+            super::folder_history::FolderHistory::prune(&*self.host, view).await;
         }
         let names: BTreeSet<VolumeName> = match volumes {
             [] => {
@@ -231,17 +242,15 @@ impl Supervisor {
         let each = names.into_iter().map(async |name| {
             // Workers follow a brick's changelog as the bitrot daemon does, so they end first (`detach_crashes`). The second call tells of failures.
             if view.volumes.get(&name).is_some_and(|it| !it.is_started() && it.is_replicating()) {
-                self.converge_sessions(&view, &name).await;
+                self.converge_sessions(view, &name).await;
             }
-            let mut failures = self.converge_bricks(&view, &name).await;
-            failures.extend(self.converge_rebalance(&view, &name).await);
-            failures.extend(self.converge_sessions(&view, &name).await);
+            let mut failures = self.converge_bricks(view, &name).await;
+            failures.extend(self.converge_rebalance(view, &name).await);
+            failures.extend(self.converge_sessions(view, &name).await);
             failures.into_iter().map(|text| Failure { volume: Some(name.clone()), text }).collect()
         });
         let failures: Vec<Vec<Failure>> = futures_util::future::join_all(each).await;
-        let mut failures = failures.concat();
-        failures.extend(self.serve(view).await.iter().cloned());
-        failures
+        failures.concat()
     }
 
     /// From now on the daemons that serve several volumes go by this view, whichever one [`Supervisor::converge`] was called with. Its

@@ -248,3 +248,24 @@ fn programs_read_what_our_commands_say() {
     told("health", 3, "\"error\"");
     told("coordinator force-new-quorum", 1, "\"error\"");
 }
+
+/// Each node waits for its self-heal daemon when a volume starts.
+#[test]
+fn bricks_stop_while_their_start_still_waits_for_a_service_that_hangs() {
+    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
+    for volume in ["other", "v"] {
+        field.must(1, &format!("volume create {volume} replica 3 node{{1,2,3}}:/srv/b/{volume}"));
+    }
+    field.must(1, "volume start other");
+    assert_eq!(field.node(3).sh("pkill -STOP -f '[g]lustershd'").exit, 0);
+    let runs = |field: &Field| field.node(3).sh("pgrep -f '[b]rick-name /srv/b/v'").exit == 0;
+    std::thread::scope(|scope| {
+        let start = scope.spawn(|| field.gluster(1, "volume start v"));
+        field.until("the brick runs", SETTLE, runs);
+        scope.spawn(|| field.gluster(2, "volume stop v"));
+        field.until("the brick has ended", SETTLE, |field| !runs(field));
+        let has_waited = start.is_finished();
+        field.node(3).sh("pkill -CONT -f '[g]lustershd'");
+        assert!(!has_waited, "the brick has ended only after the wait for the service");
+    });
+}
