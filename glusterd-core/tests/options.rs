@@ -307,6 +307,7 @@ fn volume() -> Volume {
         start_epoch: 0,
         forced_at: Vec::new(),
         former_expressions: Vec::new(),
+        folder_lookup: None,
         task: None,
         sessions: vec![],
     }

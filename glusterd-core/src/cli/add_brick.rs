@@ -21,7 +21,7 @@ use super::root_attributes::copy_root_attributes;
 use super::shards::refuse_added_shards;
 use super::stale_attributes::may_have_files;
 use super::unreached::refuse_unreached;
-use crate::model::{Brick, BrickSpec, Kind, Layout, Refusal, Status, Volume};
+use crate::model::{Brick, BrickSpec, Kind, Layout, LookupDepth, Refusal, Status, Volume};
 use crate::ops::{
     Access, AwaitClients, CommandHooks, Commit, FindOpenFile, JoiningBricks, Operation,
     PlanContext, UnmarkBricks,
@@ -368,7 +368,10 @@ fn commit(
     joining: JoiningBricks,
     placed: &[PlacedBrick],
 ) -> Commit {
-    let after = joining.volume.clone();
+    let mut after = joining.volume.clone();
+    if before.bricks.len() == before.layout.leaf() && after.bricks.len() > after.layout.leaf() {
+        after.need_folder_lookup(LookupDepth::Top);
+    }
     // An earlier version would look like a store that was set back.
     let back = Volume { version: before.version + 2, ..before.clone() };
     let unmark = |(node, bricks)| (node, UnmarkBricks { volume_id: before.id.0, bricks }.into());

@@ -6,13 +6,14 @@ use super::bricks::{PlacedBrick, WantedBricks, overridden, parse_bricks};
 use super::common::{CommandArgs, STAGING, blamed};
 use super::conflicting_files::refuse_conflicts_of_created;
 use super::former_bricks::{
-    refuse_lost_heal_marks, refuse_partly_empty, refuse_reordered_fragments,
+    has_former_contents, refuse_lost_heal_marks, refuse_partly_empty, refuse_reordered_fragments,
 };
 use super::motion::by_node;
+use super::root_attributes::align_roots;
 use super::set::{of_node, question};
 use crate::model::{
-    Brick, BrickSpec, Credentials, Kind, Layout, Refusal, ThinArbiter, Transport, Volume, VolumeId,
-    VolumeName, is_volfile_word,
+    Brick, BrickSpec, Credentials, Kind, Layout, LookupDepth, Refusal, ThinArbiter, Transport,
+    Volume, VolumeId, VolumeName, is_volfile_word,
 };
 use crate::ops::{Access, CommandHooks, Commit, MarkBricks, Operation, PlanContext, UnmarkBricks};
 use crate::options::Needs;
@@ -164,7 +165,7 @@ impl Operation for CreateVolume {
         refuse_partly_empty(&self.layout, &placed)?;
         refuse_reordered_fragments(&self.layout, &placed)?;
         self.check_transport(cx, &placed).await?;
-        let volume = self.volume(cx, &placed)?;
+        let mut volume = self.volume(cx, &placed)?;
         refuse_lost_heal_marks(&volume, &placed)?;
         // This comes last: vouching for a set, as it advises, turns the checks above off.
         refuse_conflicts_of_created(cx, &self.layout, &placed).await?;
@@ -172,6 +173,11 @@ impl Operation for CreateVolume {
         if volume.bricks.len() % self.layout.leaf() != 0 {
             return Err(Refusal::staged("Failed to create volume files"));
         }
+        if placed.iter().any(has_former_contents) && !placed.iter().all(has_former_contents) {
+            volume.need_folder_lookup(LookupDepth::All);
+        }
+        let aligned = align_roots(&volume, &placed, self.force)?;
+        let aligned = aligned.into_iter().map(|(node, request)| (node, request.into()));
         reply.set_str("volume-id", volume.id.to_string());
         for (i, brick) in volume.bricks.iter().enumerate() {
             reply.set_str(format!("brick{}.mount_dir", i + 1), &brick.mount_dir);
@@ -184,7 +190,7 @@ impl Operation for CreateVolume {
         let mark =
             mark.map(|(node, bricks)| (node, MarkBricks { volume_id, bricks, force }.into()));
         Ok(Some(Commit {
-            first: mark.collect(),
+            first: mark.chain(aligned).collect(),
             hooks: Some(CommandHooks::plain("create", &volume.name)),
             if_failed: vec![Edit::DeleteVolume(volume.name.clone())],
             after_take_back: unmark.collect(),

@@ -202,6 +202,11 @@ pub fn refuse_partly_empty_addition(layout: &Layout, sets: &[PlacedBrick]) -> Re
     sets.chunks(layout.leaf()).try_for_each(|set| refuse_partly_empty_set(layout, set, for_copies))
 }
 
+/// Whether the folder holds names from its time as a brick.
+pub fn has_former_contents(brick: &PlacedBrick) -> bool {
+    matches!(brick.checked.contents, FormerContents::Names | FormerContents::Data)
+}
+
 /// `for_copies`: the advice unless the volume is dispersed.
 fn refuse_partly_empty_set(
     layout: &Layout,
@@ -209,11 +214,8 @@ fn refuse_partly_empty_set(
     for_copies: &str,
 ) -> Result<(), Refusal> {
     let kind = layout.kind;
-    let is_full = |it: &PlacedBrick| {
-        matches!(it.checked.contents, FormerContents::Names | FormerContents::Data)
-    };
     let has_files = |PlacedBrick { checked, .. }: &&PlacedBrick| match checked.contents {
-        FormerContents::Links if set.iter().any(is_full) => false,
+        FormerContents::Links if set.iter().any(has_former_contents) => false,
         // Fragments for which an administrator vouches are healed to the empty bricks.
         FormerContents::Data if kind != Kind::Disperse => true,
         _ => checked.former_file.is_some(),
@@ -222,7 +224,7 @@ fn refuse_partly_empty_set(
     if set.iter().all(|it| has_files(&it)) {
         return refuse_former_arbiter(layout, set);
     }
-    // Of copies, 'heal full' crawls a single one, which may be empty.
+    // Copies that are not blamed pass for whole, and a client may read an empty one before 'heal full' has filled it.
     let advice = match kind {
         Kind::Disperse => format!(
             "Create the file {FILES_ARE_CURRENT} in each brick with files, repeat the command with the bricks in their former order, and let 'gluster volume heal \

@@ -110,8 +110,9 @@ impl Heal {
         }
     }
 
-    /// Subvolumes that `node` is asked about.
-    fn subvolumes(&self, cx: &PlanContext<'_>, volume: &Volume, node: NodeId) -> Vec<usize> {
+    /// Subvolumes that `node` is asked about. Stock's daemon has one brick of each crawled for `full`. That crawl finds only what its brick
+    /// has, so all nodes are asked for it too.
+    fn subvolumes(&self, volume: &Volume, node: NodeId) -> Vec<usize> {
         let leaf = volume.layout.leaf();
         let at = self.replica_of.as_ref().and_then(|spec| {
             // Stock takes the first path that begins like this one, on whatever host.
@@ -120,23 +121,15 @@ impl Heal {
             exact.or_else(|| volume.bricks.iter().position(alike))
         });
         let is_asked = |(i, group): &(usize, &[Brick])| {
-            let mut nodes = group.iter().map(|brick| brick.node);
-            match self.op {
-                // One node of each set of copies crawls everything: the live one with the highest id. The crawl of a dispersed
-                // brick finds only what that brick has, and it may be the empty one: so all crawl, unlike with stock's daemon.
-                op::FULL if volume.layout.kind != Kind::Disperse => {
-                    nodes.filter(|n| cx.view.alive.contains(n)).max() == Some(node)
-                }
-                op::COUNT_PER_REPLICA if at.is_none_or(|at| at / leaf != *i) => false,
-                _ => nodes.any(|n| n == node),
-            }
+            let is_meant = self.op != op::COUNT_PER_REPLICA || at.is_some_and(|at| at / leaf == *i);
+            is_meant && group.iter().any(|brick| brick.node == node)
         };
         volume.bricks.chunks(leaf).enumerate().filter(is_asked).map(|(i, _)| i).collect()
     }
 
     /// The call into a node's self-heal daemon, if it has anything to do with the form.
-    fn call(&self, cx: &PlanContext<'_>, volume: &Volume, node: NodeId) -> Option<CallService> {
-        let subvolumes = self.subvolumes(cx, volume, node);
+    fn call(&self, volume: &Volume, node: NodeId) -> Option<CallService> {
+        let subvolumes = self.subvolumes(volume, node);
         if subvolumes.is_empty() {
             return None;
         }
@@ -250,7 +243,7 @@ impl Heal {
         }
         let mut calls = Vec::new();
         for node in nodes {
-            calls.extend(self.call(cx, volume, node).map(|call| (node, call)));
+            calls.extend(self.call(volume, node).map(|call| (node, call)));
         }
         // Nobody else does what a full heal wants of a node.
         let is_left_out = |error: &NodeError| error.is_gone() && self.op != op::FULL;

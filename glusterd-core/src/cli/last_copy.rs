@@ -4,7 +4,7 @@
 //! has crashed may be started again.
 
 use super::common::{PoolStatus, set_of};
-use super::new_copies::{copies_that_count, empty_copies, lacking_names};
+use super::new_copies::{copies_that_count, empty_copies, lacking_names, without_given_up};
 use super::restarted::await_returning_mounts;
 use super::staying_bricks::bricks_lacking_mounts;
 use crate::host::{FragmentVersions, TOO_MANY_UNHEALED};
@@ -106,7 +106,8 @@ pub async fn refuse_last_copies(
         // A copy that is down serves nobody, and may never return.
         let serves = |brick: &&&Brick| !runs || is_alone || status.is_online(brick) == Some(true);
         let serving: Vec<&Brick> = staying.iter().filter(serves).copied().collect();
-        let ids = Vec::from_iter(serving.iter().map(|brick| brick.id.as_str()));
+        let with_files = without_given_up(cx, volume, Some(status), serving.clone()).await;
+        let ids = Vec::from_iter(with_files.iter().map(|brick| brick.id.as_str()));
         let ids = copies_that_count(&empty, &leaving.id, &ids);
         let asked = FindUnhealed { path: leaving.path.clone(), ids };
         match cx.ask(leaving.node, asked).await {

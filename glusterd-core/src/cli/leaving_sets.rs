@@ -1,7 +1,7 @@
 //! Reads what sets hold, above all those that `remove-brick … commit` takes out of their volume.
 
 use super::common::unanswered;
-use crate::host::BrickEntry;
+use crate::host::{BrickEntry, BrickRoot};
 use crate::model::{Brick, Refusal, Volume};
 use crate::ops::{FindUnhealed, GetBrickRoot, ListEntries, NodeError, PlanContext};
 use std::time::Duration;
@@ -73,7 +73,7 @@ pub async fn healed_copy_among<'v>(
                 none_found = Err(unanswered(brick, &error, BY_FORCE));
                 continue;
             }
-            Err(NodeError::Refused { .. }) => continue,
+            Ok(BrickRoot { is_retired: true, .. }) | Err(NodeError::Refused { .. }) => continue,
             _ => {}
         }
         let others = Vec::from_iter(set.iter().filter(|it| it.id != brick.id));

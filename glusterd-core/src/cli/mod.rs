@@ -101,4 +101,5 @@ pub use snapshot::{
 pub use status::{flag as status_flag, refuse_costly_status};
 pub use table::{CommandRow, ROWS, row};
 pub use trend::{TREND, VOLUME_TREND};
+pub use upkeep::BARRIER;
 pub use wish::WISH_VOLUME;

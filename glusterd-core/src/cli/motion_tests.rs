@@ -615,8 +615,8 @@ fn with_running(running: &[usize]) -> ScriptedNodes<'_> {
     })
 }
 
-#[test]
-fn a_brick_is_replaced_only_while_others_can_heal_it() {
+#[tokio::test]
+async fn a_brick_is_replaced_only_while_others_can_heal_it() {
     let op = replace("GF_REPLACE_OP_COMMIT_FORCE", "h1:/b0", "h2:/new");
     let check = |view: &View, running: &[usize], down: Option<&str>| {
         let nodes = with_running(running);

@@ -3,9 +3,16 @@
 //! The notes of a brick that is down do not count: they stay when the copy is healed by another one.
 
 use super::common::{PoolStatus, unanswered};
+use crate::host::BrickRoot;
 use crate::model::{Brick, Refusal, Volume};
-use crate::ops::{FindLackingNames, GetBrickRoot, PlanContext};
+use crate::ops::{FindLackingNames, GetBrickRoot, NodeError, PlanContext};
+use futures_util::future::join_all;
 use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The disk of a brick that is down may never answer.
+const ROOT_BOUND: Duration = Duration::from_secs(3);
 
 /// What the root of a running brick notes.
 pub struct EmptyCopies<'v> {
@@ -47,6 +54,27 @@ pub async fn empty_copies<'v>(
         })
     });
     Ok(notes.collect())
+}
+
+/// Of these copies, those that may have the volume's files: they run, or their node does not say that `reset-brick` has stopped them or that
+/// their folder is gone. No other brick notes such a loss.
+pub async fn without_given_up<'v>(
+    cx: &PlanContext<'_>,
+    volume: &Volume,
+    status: Option<&PoolStatus>,
+    copies: Vec<&'v Brick>,
+) -> Vec<&'v Brick> {
+    let kept = copies.into_iter().map(async |copy| {
+        if status.is_none_or(|it| it.is_online(copy) != Some(false)) {
+            return Some(copy);
+        }
+        let look = GetBrickRoot { path: copy.path.clone(), volume_id: volume.id.0 };
+        match timeout(ROOT_BOUND, cx.ask(copy.node, look)).await {
+            Ok(Ok(BrickRoot { is_retired: true, .. }) | Err(NodeError::Refused { .. })) => None,
+            _ => Some(copy),
+        }
+    });
+    join_all(kept).await.into_iter().flatten().collect()
 }
 
 /// `running`: bricks of one set. The ids of those that lack names which another one has, as a new copy does until all folders are healed.

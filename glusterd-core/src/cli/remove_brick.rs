@@ -22,7 +22,8 @@ use super::staying_bricks::{await_mounts_at_sets, refuse_unreached_sets};
 use super::thin_arbiter::refuse_lost_votes;
 use super::unmoved_files::refuse_unmoved_files;
 use crate::model::{
-    Brick, Counts, DefragStatus, Kind, NodeId, Progress, Refusal, Task, TaskKind, Volume,
+    Brick, Counts, DefragStatus, Kind, LookupDepth, NodeId, Progress, Refusal, Task, TaskKind,
+    Volume,
 };
 use crate::ops::{Access, CommandHooks, Commit, GetStatus, NodeError, Operation, PlanContext};
 use crate::options::set_client_threads;
@@ -344,8 +345,11 @@ impl Operation for RemoveBrick {
                 refuse_last_copies(cx, volume, &status, &leaving.positions).await?;
                 refuse_last_intact(cx, volume, &status, &leaving.positions).await?;
                 refuse_lost_votes(cx, volume, &leaving.positions).await?;
-                let after = self.remove(cx.view, volume, &leaving);
+                let mut after = self.remove(cx.view, volume, &leaving);
                 refuse_quorum_of_fewer(cx, volume, &after, &status).await?;
+                if after.layout.leaf() == volume.layout.leaf() {
+                    after.need_folder_lookup(LookupDepth::All);
+                }
                 after
             }
         };

@@ -24,11 +24,11 @@ use super::missing_mounts::{
 };
 use super::motion::refuse_former_task;
 use super::remove_brick::carried_progress;
-use super::replacement_marks::{mark_replacement, mark_reset};
+use super::replacement_marks::{is_set_lost, mark_replacement, mark_reset};
 use super::replication::refuse_while_replicating;
 use super::staying_bricks::await_mounts_at_sets;
 use super::stopped_copy::stop_for_reset;
-use crate::model::{Brick, BrickSpec, DefragStatus, Kind, Refusal, Volume, overlaps};
+use crate::model::{Brick, BrickSpec, DefragStatus, Kind, LookupDepth, Refusal, Volume, overlaps};
 use crate::ops::{Access, Commit, JoiningBricks, Operation, PlanContext};
 use crate::rpc::Dict;
 use crate::supervise::lost_disk;
@@ -290,13 +290,16 @@ impl ReplaceBrick {
             return Err(Refusal::handler(text));
         }
         check_needs_of_new(cx, volume, std::slice::from_ref(&placed)).await?;
-        let after = self.after(volume, at, &placed);
+        let mut after = self.after(volume, at, &placed);
         self.check_contents(&after, at, &placed)?;
         // It may wait, so it comes before the look at the bricks. Its way around would switch the checks for lost files off, so it refuses last.
         let cut_off = refuse_mounts_without_daemon(cx, volume, old).await;
         await_mounts_at_sets(cx, volume, &[at]).await;
         let status = self.check_set(cx, volume, at).await?;
         cut_off?;
+        if is_set_lost(volume, at, &status) {
+            after.need_folder_lookup(LookupDepth::All);
+        }
         if placed.node != old.node {
             refuse_mounts_of_old_brick(cx, volume, old).await?;
         }

@@ -1,9 +1,10 @@
 //! Marks a brick that takes another one's place as the volume's, and a copy as empty, in an order that a cut does no harm in.
 
 use super::bricks::PlacedBrick;
-use super::common::unanswered;
+use super::common::{PoolStatus, set_of, unanswered};
 use super::flush::flush_request;
 use super::motion::{BLAME_FOLDERS, blame_new, blame_request, mark_new};
+use super::root_attributes::restore_root_attributes;
 use crate::model::{Brick, Kind, Refusal, Volume};
 use crate::ops::{LastStep, PlanContext, SuspendBrick};
 
@@ -23,7 +24,11 @@ pub async fn mark_reset(
         // The volume has this brick already: once it is marked it can be started, also if this command is cut off.
         blame_new(cx, after, vec![old.id.clone()], true).await?;
     }
-    mark_new(cx, after, &[placed], is_copy, force).await
+    mark_new(cx, after, std::slice::from_ref(&placed), is_copy, force).await?;
+    if after.layout.leaf() == 1 {
+        restore_root_attributes(cx, after, &placed).await;
+    }
+    Ok(())
 }
 
 /// For a brick in another place than `old`. While an old copy runs it answers for the new one: healing finds it whole, and forgets what
@@ -66,6 +71,21 @@ pub async fn mark_replacement(
     let copies = set.filter(|brick| brick.id != old.id && cx.view.alive.contains(&brick.node));
     let flushes = copies.map(|copy| (copy.node, flush_request(copy, &BLAME_FOLDERS).into()));
     Ok(Some(LastStep { request, text, flushes: flushes.collect() }))
+}
+
+/// Whether the brick at position `at` may be empty with nothing in its set that would heal it.
+pub fn is_set_lost(volume: &Volume, at: usize, status: &PoolStatus) -> bool {
+    match volume.layout.kind {
+        Kind::Distribute => true,
+        // A copy is replaced only beside one that runs.
+        Kind::Replicate => false,
+        Kind::Disperse => {
+            let may_heal = |(other, brick): &(usize, &Brick)| {
+                *other != at && status.is_online(brick) == Some(true)
+            };
+            set_of(volume, at).filter(may_heal).count() < volume.layout.needed_fragments()
+        }
+    }
 }
 
 /// Returns whether the brick has ended.

@@ -7,12 +7,15 @@
 
 use super::bricks::PlacedBrick;
 use super::common::{PRE_VALIDATION, all_done};
+use super::former_bricks::has_former_contents;
 use crate::host::{BrickRoot, RootAttributes};
-use crate::model::{Brick, Refusal, Volume};
+use crate::model::{Brick, NodeId, Refusal, Volume};
 use crate::ops::{GetBrickRoot, NodeError, PlanContext, SetRootAttributes};
 
 /// A disk or a node may have failed.
 const ASKED_SETS_MAX: usize = 8;
+/// A disk that has failed may never answer.
+const RESTORE_BOUND: std::time::Duration = std::time::Duration::from_secs(10);
 const MAY_LACK: &str = "new bricks may lack the owner, mode and access lists of the volume's root";
 
 /// # Errors
@@ -33,22 +36,71 @@ pub async fn copy_root_attributes(
         }
         Err(refusal) => return Err(refusal),
     };
-    let set = |brick: &PlacedBrick| {
-        (
-            brick.node,
-            SetRootAttributes {
-                path: brick.spec.path.clone(),
-                volume_id: volume.id.0,
-                attributes: attributes.clone(),
-            },
-        )
-    };
+    let set = |brick| set_request(volume, brick, &attributes);
     let mut done = cx.ask_each(placed.iter().map(set).collect()).await;
     done.retain(|(_, it)| !it.as_ref().is_err_and(NodeError::is_of_older_build));
     if done.len() < placed.len() {
         beside_former_build(volume, force)?;
     }
     all_done(cx.view, done, PRE_VALIDATION).map(drop)
+}
+
+fn set_request(
+    volume: &Volume,
+    brick: &PlacedBrick,
+    attributes: &RootAttributes,
+) -> (NodeId, SetRootAttributes) {
+    let (path, attributes) = (brick.spec.path.clone(), attributes.clone());
+    (brick.node, SetRootAttributes { path, volume_id: volume.id.0, attributes })
+}
+
+/// For a brick without copies that comes back where it was, and has the mark. A failure is only logged: the other disks may be lost too.
+pub async fn restore_root_attributes(cx: &PlanContext<'_>, volume: &Volume, reset: &PlacedBrick) {
+    let mut others = volume.clone();
+    others.bricks.retain(|it| (it.node, &it.path) != (reset.node, &reset.spec.path));
+    if has_former_contents(reset) || others.bricks.is_empty() {
+        return;
+    }
+    let copy = copy_root_attributes(cx, &others, std::slice::from_ref(reset), true);
+    if !matches!(tokio::time::timeout(RESTORE_BOUND, copy).await, Ok(Ok(()))) {
+        tracing::warn!(volume = %volume.name, "{MAY_LACK}");
+    }
+}
+
+/// For a new volume: what gives all roots one owner and mode, once they have the mark. They follow the first brick that holds former
+/// files, else the first of all. Other bricks with former files stay as they are.
+///
+/// # Errors
+/// They differ, and the command is not forced.
+pub fn align_roots(
+    volume: &Volume,
+    placed: &[PlacedBrick],
+    force: bool,
+) -> Result<Vec<(NodeId, SetRootAttributes)>, Refusal> {
+    let first = placed.iter().find(|it| has_former_contents(it)).or(placed.first());
+    let first = first.filter(|_| placed.len() > volume.layout.leaf());
+    let Some((first, wanted)) = first.and_then(|it| Some((it, it.checked.attributes.as_ref()?)))
+    else {
+        return Ok(Vec::new());
+    };
+    let shown = |it: &RootAttributes| format!("{}:{} and {:o}", it.uid, it.gid, it.mode);
+    let found = placed.iter().filter(|it| !has_former_contents(it));
+    let found = found.filter_map(|it| Some((it, shown(it.checked.attributes.as_ref()?))));
+    let differing = Vec::from_iter(found.filter(|(_, has)| *has != shown(wanted)));
+    if let Some((other, has)) = differing.first() {
+        let (first, other) = (&first.spec, &other.spec);
+        let found = format!(
+            "The bricks differ in owner or mode: {first} has {}, {other} has {has}",
+            shown(wanted)
+        );
+        if !force {
+            return Err(Refusal::staged(format!(
+                "{found}. Clients would close the volume's root to all users. Make them alike, or use 'force', which gives all what {first} has."
+            )));
+        }
+        tracing::warn!(volume = %volume.name, "{found}. They get what {first} has");
+    }
+    Ok(differing.into_iter().map(|(brick, _)| set_request(volume, brick, wanted)).collect())
 }
 
 /// Nodes of a former build leave the roots as they are. That passes with `force`, but not for a second set, which could close the root.
@@ -131,7 +183,7 @@ mod tests {
         let root = |mode, blamed: &[&str]| BrickRoot {
             attributes: RootAttributes { mode, ..RootAttributes::default() },
             blamed: blamed.iter().map(ToString::to_string).collect(),
-            empty: None,
+            ..BrickRoot::default()
         };
         let mode = |roots: &[(&str, BrickRoot)]| current(roots).map(|it| it.mode);
         assert_eq!(mode(&[("a", root(1, &[])), ("b", root(2, &["a"]))]), Some(2));

@@ -14,7 +14,7 @@ use crate::host::NODE_ARGUMENT;
 use crate::model::{Global, NodeId, Refusal};
 use crate::ops::{
     Access, ClearSharedStorage, CommandHooks, Commit, GetOptionFacts, NodeError, Operation,
-    PlanContext, Responses,
+    PlanContext, Responses, shared_storage_folder,
 };
 use crate::options::{
     EXPORTED, Needs, NodeFacts, OptionChange, PoolOptions, Set, Target, apply_set, help_text,
@@ -127,6 +127,7 @@ impl Operation for SetVolume {
         common::put_id(cx.view, volume, reply);
         let mut first = ended_exports(cx, &change);
         if shared_storage(pairs) == Some("enable") {
+            shared_storage_folder(cx.view, &cx.node.workdir.to_string_lossy())?;
             // The hook script gives this name to a brick. This node may have found it by itself, and be the only one that knows it.
             confirm_host(cx, cx.view.own_name(), cx.view.me).await?;
             let alive = cx.view.alive.iter();

@@ -9,7 +9,7 @@ use super::corrupted_files::find_last_intact;
 use super::last_copy::{
     find_lost_quorum, find_needed_fragment, find_silent_thin_arbiter, status_of_sets,
 };
-use super::new_copies::{copies_that_count, empty_copies};
+use super::new_copies::{copies_that_count, empty_copies, without_given_up};
 use super::staying_bricks::await_mounts_at_sets;
 use crate::host::TOO_MANY_UNHEALED;
 use crate::model::{Brick, Kind, Refusal, Volume};
@@ -194,7 +194,9 @@ async fn unhealed_file(
     let counts = |(it, other): &(usize, _)| {
         *it != at && !volume.layout.is_arbiter(*it) && (runs(*other) || !runs(brick))
     };
-    let others = Vec::from_iter(set_of(volume, at).filter(counts).map(|(_, it)| it.id.as_str()));
+    let others = set_of(volume, at).filter(counts).map(|(_, it)| it).collect();
+    let others = without_given_up(cx, volume, status, others).await;
+    let others = Vec::from_iter(others.iter().map(|it| it.id.as_str()));
     let ids = copies_that_count(&empty.unwrap_or_default(), &brick.id, &others);
     cx.ask(brick.node, FindUnhealed { path: brick.path.clone(), ids }).await
 }

@@ -7,13 +7,17 @@ use super::common::{
     self, CommandArgs, STAGING, all_done, answered, blamed_for_effect, some_holders, started,
 };
 use super::hosts::find_brick;
-use crate::model::{Brick, NodeId, Refusal};
+use crate::model::{Brick, NodeId, Refusal, boolean};
 use crate::ops::{
     Access, CallBrick, ClearLocks, Commit, DumpState, NodeError, Operation, PlanContext, RotateLog,
 };
 use crate::rpc::Dict;
 use crate::rpc::brick::BrickProc;
 use async_trait::async_trait;
+
+pub const BARRIER: &str = "features.barrier";
+/// What a brick says whose barrier is as it is asked to be.
+const UNCHANGED: &str = "Failed to reconfigure barrier.";
 
 /// LOG_ROTATE.
 pub struct LogRotate {
@@ -154,10 +158,16 @@ impl Operation for Barrier {
         let mut responses = cx.ask_each(calls).await;
         // Bricks refuse the value that they have, so the command cannot be planned again without a node that has gone meanwhile.
         responses.retain(|(_, it)| !it.as_ref().is_err_and(NodeError::is_gone));
-        answered(responses, "Failed to reconfigure barrier.")?;
+        // A brick lifts its barrier by itself after a while, and at a snapshot. The option would raise it at each start and reload.
+        if volume.options.is_on(BARRIER) && boolean(&self.value) == Some(false) {
+            responses.retain(
+                |(_, it)| !matches!(it, Err(NodeError::Refused { text, .. }) if text == UNCHANGED),
+            );
+        }
+        answered(responses, UNCHANGED)?;
         common::put_id(cx.view, &self.volume, reply);
         let mut after = volume.clone();
-        after.options.set("features.barrier", &self.value);
+        after.options.set(BARRIER, &self.value);
         crate::options::refresh_op_versions(&mut after, cx.view.options());
         Ok(Some(Commit::next_version(after)))
     }

@@ -134,7 +134,7 @@ fn renamed(old: &str, new: &str, renaming: &NodeRenaming) -> String {
 
 /// One change in a few lines.
 fn changes(entry: &HistoryEntry) -> String {
-    let HistoryEntry { revision, at, node, author, differences, is_cut } = entry;
+    let HistoryEntry { revision, at, node, author, differences, is_cut, .. } = entry;
     let node = if node.is_empty() { "this node" } else { node };
     let who = match (author.name.as_str(), author.address.as_str()) {
         ("", "") => "somebody".to_owned(),

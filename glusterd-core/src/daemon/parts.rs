@@ -22,7 +22,7 @@ use crate::mirror::{Loaded, Mirror};
 use crate::model::VolumeName;
 use crate::ops::{
     Clients, ConnectedClient, Converger, Engine, LocalNode, Mailbox, Marks, NodeInfo, PoolNodes,
-    Readers, count_quotas, watch_for_newer_volumes,
+    Readers, count_quotas, restore_folders, watch_for_newer_volumes,
 };
 use crate::rpc::callback::{CallbackProc, StatedumpReq};
 use crate::rpc::{Dict, Xdr};
@@ -127,6 +127,7 @@ impl DaemonParts {
         tokio::spawn(local.marks.clone().keep(store.clone(), notes));
         tokio::spawn(remove_unowned(local.clone()));
         tokio::spawn(count_quotas(local.clone(), parts.files.clone()));
+        tokio::spawn(restore_folders(local.clone()));
         tokio::spawn(TaskTracker::new(store.clone(), parts.supervisor.clone()).run(unread));
         tokio::spawn(follow_release(store.clone(), host.clone(), filters));
         parts.expect_own_bricks();

@@ -178,6 +178,7 @@ pub fn taken_volume(files: &Volume, there: Option<&Volume>) -> Volume {
     volume.start_epoch = volume.start_epoch.max(there.start_epoch);
     volume.forced_at.clone_from(&there.forced_at);
     volume.former_expressions.clone_from(&there.former_expressions);
+    volume.folder_lookup = there.folder_lookup;
     volume.accept_version(files.version);
     for brick in &mut volume.bricks {
         let known = there.bricks.iter().find(|known| known.reference() == brick.reference());

@@ -1,6 +1,7 @@
 //! Where a directory that is to become a brick lies, and what it holds from a former time as one.
 
 use super::brick_dir::{mount_dir, mount_root};
+use super::brick_root::{RootAttributes, attributes_at};
 use super::files;
 use super::former_files::{
     FormerContents, former_contents, former_id, has_fragments, may_have_data,
@@ -51,6 +52,9 @@ pub struct BrickPlace {
     /// The node cannot tell by itself that the brick's host name leads to it from elsewhere.
     #[serde(default)]
     pub is_host_in_doubt: bool,
+    /// `None` from a former build, and if they cannot be read.
+    #[serde(default)]
+    pub attributes: Option<RootAttributes>,
 }
 
 /// The daemon removes the file system of a snapshot, a clone or a restored volume together with that. `path`: as it was given. One that
@@ -95,5 +99,6 @@ pub(super) fn place(path: &str) -> io::Result<BrickPlace> {
         blame_doubt,
         is_set_back: false,
         is_host_in_doubt: false,
+        attributes: attributes_at(path).ok(),
     })
 }

@@ -42,6 +42,14 @@ pub struct BrickRoot {
     /// Those of them that lack its attributes and its entries, as a new copy does. `None` from a former build, and if the root has too many attributes to list.
     #[serde(default)]
     pub empty: Option<Vec<String>>,
+    /// `reset-brick` has stopped the brick, which may be emptied at any moment.
+    #[serde(default)]
+    pub is_retired: bool,
+}
+
+/// Of a folder that is no brick yet.
+pub(super) fn attributes_at(path: &str) -> io::Result<RootAttributes> {
+    attributes_of(&open(path)?)
 }
 
 pub(super) fn read(path: &str, volume_id: Uuid) -> io::Result<BrickRoot> {
@@ -51,14 +59,14 @@ pub(super) fn read(path: &str, volume_id: Uuid) -> io::Result<BrickRoot> {
     let blamed = match blamed_by_file(path, &mut vec![0; VALUE_BYTES_MAX]) {
         Err(error) if Errno::from_io_error(&error) == Some(Errno::TOOBIG) => {
             let attributes = attributes_of(&folder)?;
-            return Ok(BrickRoot { attributes, blamed: Vec::new(), empty: None });
+            return Ok(BrickRoot { attributes, ..BrickRoot::default() });
         }
         blamed => blamed?,
     };
     let is_empty =
         |id: &&String| missed_changes(path, id).is_ok_and(|it| it.metadata && it.entries);
     let empty = Some(blamed.iter().filter(is_empty).cloned().collect());
-    Ok(BrickRoot { attributes: attributes_of(&folder)?, blamed, empty })
+    Ok(BrickRoot { attributes: attributes_of(&folder)?, blamed, empty, is_retired: false })
 }
 
 /// Returns the former ones. After an error the folder has these again, as far as it takes them.

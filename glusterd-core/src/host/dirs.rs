@@ -108,9 +108,9 @@ impl Dirs {
         socket(&format!("{}/run/{}", self.bricks_run(volume), brick.host_path()))
     }
 
-    /// Further sockets for the same brick, counted from 1.
+    /// Further sockets for the same brick, counted from 1. No other brick has these, since its path stands here without slashes.
     pub fn spare_brick_socket(&self, volume: &Volume, brick: &Brick, number: u32) -> String {
-        socket(&format!("{}/run/{}-{number}", self.bricks_run(volume), brick.host_path()))
+        socket(&format!("{}/run/{}/{number}", self.bricks_run(volume), brick.host_path()))
     }
 
     pub fn brick_log(&self, path: &str) -> String {
@@ -270,6 +270,13 @@ mod tests {
         check(d.rebalance_socket(&v2, me), "4789f03fd5414296");
         let gfproxyd = d.volume_service_socket(&v1, "gfproxyd", me);
         assert_ne!(gfproxyd, d.volume_service_socket(&v1, "snapd", me));
+    }
+
+    #[test]
+    fn a_spare_socket_is_not_that_of_another_brick() {
+        let (d, v) = (Dirs::default(), sample::volume("v", &[]));
+        let spare = d.spare_brick_socket(&v, &brick("h", "/b"), 1);
+        assert_ne!(spare, d.brick_socket(&v, &brick("h", "/b-1")));
     }
 
     #[test]

@@ -7,6 +7,7 @@ mod brick;
 mod counters;
 mod file_operations;
 mod file_state;
+mod folder_lookup;
 mod latin1;
 mod layout;
 mod names;
@@ -35,6 +36,7 @@ pub use brick::{
 pub use counters::{COUNTER_MAX, FILE_COUNTER_MAX};
 pub use file_operations::FILE_OPERATIONS;
 pub use file_state::FileState;
+pub use folder_lookup::{FolderLookup, LookupDepth};
 pub use latin1::utf8_or_latin1;
 pub use layout::{Kind, Layout};
 pub use names::{

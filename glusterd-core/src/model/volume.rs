@@ -1,6 +1,7 @@
 //! A volume as the pool knows it.
 
 use super::brick::Brick;
+use super::folder_lookup::{FolderLookup, LookupDepth};
 use super::layout::Layout;
 use super::names::{NodeId, SHARED_STORAGE, VolumeId, VolumeName};
 use super::option_list::OptionList;
@@ -154,6 +155,9 @@ pub struct Volume {
     /// Earlier values of `cluster.extra-hash-regex` and `cluster.rsync-hash-regex`, by which files may still lie where they do.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub former_expressions: Vec<[String; 2]>,
+    /// Until it has come through, mounts may not list all folders.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub folder_lookup: Option<FolderLookup>,
     pub op_version: u32,
     pub client_op_version: u32,
     /// Times quota was enabled.
@@ -206,6 +210,7 @@ impl Volume {
             start_epoch: 0,
             forced_at: Vec::new(),
             former_expressions: Vec::new(),
+            folder_lookup: None,
             task: None,
             sessions: Vec::new(),
         }
@@ -330,6 +335,12 @@ impl Volume {
                 set.iter_mut().for_each(|brick| brick.decommissioned = true);
             }
         }
+    }
+
+    /// Notes that folders have to be looked up. The depth of an earlier lookup that has not come through counts too.
+    pub fn need_folder_lookup(&mut self, depth: LookupDepth) {
+        let depth = self.folder_lookup.map_or(depth, |earlier| earlier.depth.max(depth));
+        self.folder_lookup = Some(FolderLookup { after_version: self.version, depth });
     }
 
     /// For a volume out of a snapshot of `original`. No file has these, so a snapshot that stock's daemon has taken lacks them.

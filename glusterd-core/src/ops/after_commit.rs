@@ -12,7 +12,7 @@ use super::request::{
     FindAnyFile, GetStatus, NodeRequest, RemoveUnowned, ResumeBrick, SuspendBrick,
 };
 use super::response::NodeStatus;
-use crate::model::{Brick, NodeId, Refusal};
+use crate::model::{Brick, NodeId, Refusal, Volume};
 use crate::store::history::ChangeAuthor;
 use crate::store::{CommitError, Edit, VersionedView, View, abandoned};
 use coord_api::Revision;
@@ -258,7 +258,10 @@ impl PoolNodes {
 fn is_as_made(edits: &[Edit], view: &View) -> bool {
     let (volumes, snapshots) = (&view.volumes, &view.snapshots);
     edits.iter().all(|edit| match edit {
-        Edit::PutVolume(made) => volumes.get(&made.name).is_some_and(|now| **now == **made),
+        // A lookup of its folders may have come through meanwhile.
+        Edit::PutVolume(made) => volumes.get(&made.name).is_some_and(|now| {
+            **now == Volume { folder_lookup: now.folder_lookup, ..Volume::clone(made) }
+        }),
         Edit::PutSnapshot(made) => snapshots.get(&made.name).is_some_and(|now| **now == **made),
         _ => true,
     })

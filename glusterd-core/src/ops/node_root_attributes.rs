@@ -12,7 +12,8 @@ impl LocalNode {
     /// The brick cannot be read, or its disk is not mounted.
     pub(super) async fn brick_root(&self, asked: &GetBrickRoot) -> Result<BrickRoot, Refusal> {
         let root = self.host.brick_root(&asked.path, asked.volume_id).await;
-        root.map_err(|error| Refusal::staged(reason(&error)))
+        let root = root.map_err(|error| Refusal::staged(reason(&error)))?;
+        Ok(BrickRoot { is_retired: self.supervisor.is_retired(&asked.path), ..root })
     }
 
     /// # Errors

@@ -10,8 +10,9 @@ use crate::host::{
     Dirs, ProcessRef, SHARED_STORAGE_BRICK, Signal, has_rdma, has_user_translator, reason,
 };
 use crate::membership;
-use crate::model::{Brick, NodeId, Refusal, SHARED_STORAGE, Volume};
+use crate::model::{Brick, NodeId, Refusal, SHARED_STORAGE, Volume, overlaps};
 use crate::options::{NodeFacts, OldClient};
+use crate::store::View;
 use crate::supervise::DISK_TIMEOUT;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -27,15 +28,33 @@ fn state_file_name(unix_time_s: u64) -> String {
     at.format("glusterd_state_%Y%m%d_%H%M%S").to_string()
 }
 
+/// Where the shared storage gets its bricks, which is emptied first.
+///
+/// # Errors
+/// A volume has a brick there.
+pub fn shared_storage_folder(view: &View, workdir: &str) -> Result<String, Refusal> {
+    let folder = format!("{workdir}/{SHARED_STORAGE_BRICK}");
+    let is_there =
+        |brick: &Brick| overlaps(&brick.path, &folder) || overlaps(brick.place(), &folder);
+    match view.volumes.values().find(|it| it.bricks.iter().any(is_there)) {
+        Some(volume) => Err(Refusal::staged(format!(
+            "Volume {} has a brick in {folder}, which the shared storage would empty. Move that brick first.",
+            volume.name
+        ))),
+        None => Ok(folder),
+    }
+}
+
 impl LocalNode {
     /// Stock does so as well: the packaged script makes the volume anew in the same place.
     pub(super) async fn clear_shared_storage(&self) -> Result<(), Refusal> {
         // Also one that the store has lost, and whose bricks run on.
-        if self.converger.with_kept(&self.store.view()).volume(SHARED_STORAGE).is_some() {
+        let view = self.converger.with_kept(&self.store.view());
+        if view.volume(SHARED_STORAGE).is_some() {
             let text = format!("Shared storage volume({SHARED_STORAGE}) already exists.");
             return Err(Refusal::staged(text));
         }
-        let brick = format!("{}/{SHARED_STORAGE_BRICK}", self.host.dirs().work);
+        let brick = shared_storage_folder(&view, &self.host.dirs().work)?;
         self.host.remove_tree(&brick).await.map_err(|error| {
             let why = reason(&error);
             Refusal::staged(format!(

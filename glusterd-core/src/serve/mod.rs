@@ -36,6 +36,7 @@ pub mod statedump;
 pub mod stock_peers;
 pub mod tables;
 pub mod undo;
+mod undo_renaming;
 pub mod unused_bricks;
 mod volfile_rules;
 

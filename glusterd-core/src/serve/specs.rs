@@ -451,6 +451,7 @@ mod tests {
             start_epoch: 1,
             forced_at: Vec::new(),
             former_expressions: Vec::new(),
+            folder_lookup: None,
             task: None,
             sessions: vec![],
         }

@@ -3,11 +3,11 @@
 //! Nothing is undone that would take bricks or files away, nor what somebody has gone on from.
 
 use super::commands::{Commands, GivenCommand};
-use crate::cli::{AUTO_DELETE, IF_HEALED, SNAPSHOT_SETTINGS, bitrot_form, heal_form};
+use super::undo_renaming::{refuse_other_bricks, renaming};
+use crate::cli::{AUTO_DELETE, BARRIER, IF_HEALED, SNAPSHOT_SETTINGS, bitrot_form, heal_form};
 use crate::model::{
     Refusal, SCHEDULE, SCHEDULED, SNAPSHOT_MOUNTS, SnapshotSchedule, VolumeSnapshot, boolean, errno,
 };
-use crate::options::MASTERS;
 use crate::rpc::cli::CliProc;
 use crate::store::View;
 use crate::store::history::{ALL, ChangeAuthor, Difference, HistoryEntry, history};
@@ -115,7 +115,15 @@ fn undo(view: &View, entry: &HistoryEntry) -> Result<Vec<GivenCommand>, Refusal>
     if entry.differences.is_empty() {
         return Err(no("The change has changed nothing that could be undone".to_owned()));
     }
+    // A deletion by stock's daemon is not in the history.
+    let is_other = |(name, id): &(&String, &String)| {
+        view.volume(name).is_some_and(|it| it.id.to_string() != **id)
+    };
+    if let Some((name, _)) = entry.volume_ids.iter().find(is_other) {
+        return Err(no(format!("{}: another one has its name now", gone(name).text)));
+    }
     if let Some((old, new)) = renaming(entry) {
+        refuse_other_bricks(view, entry, old, new)?;
         return Ok(vec![GivenCommand::renaming(new, old, true)]);
     }
     let needed = entry.differences.iter().filter(|one| !follows_bitrot(entry, one));
@@ -182,15 +190,6 @@ fn follows_bitrot(entry: &HistoryEntry, one: &Difference) -> bool {
         && entry.differences.iter().any(switches)
 }
 
-/// The names of a node before and after, if the change has given it another one: bricks and masters follow.
-fn renaming(entry: &HistoryEntry) -> Option<(&str, &str)> {
-    let of_node = |one: &&Difference| one.volume.is_empty() && one.what == "peer";
-    let named = entry.differences.iter().find(of_node)?;
-    let follows = |one: &Difference| ["bricks", MASTERS].contains(&&*one.what) || one == named;
-    let names = named.before.as_deref().zip(named.after.as_deref());
-    names.filter(|_| entry.differences.iter().all(follows))
-}
-
 fn no(text: String) -> Refusal {
     Refusal::staged(text)
 }
@@ -242,6 +241,12 @@ fn step(view: &View, difference: &Difference) -> Result<GivenCommand, Refusal> {
         (_, key) => {
             let found = view.volume(name).ok_or_else(|| gone(name))?;
             is_as_left(found.options.value(key), name, key, after)?;
+            // No option lifts the barrier of the changelog.
+            if key == BARRIER && found.is_started() && found.options.is_on(BARRIER) {
+                let words = format!("volume barrier {name} disable");
+                let pairs = [("volname", name.as_str()), ("barrier", "disable")];
+                return Ok(GivenCommand::new(CliProc::BARRIER_VOLUME, words, &pairs));
+            }
             option(name, key, before.as_deref())
         }
     }
@@ -369,6 +374,7 @@ fn by_own_command(name: &str, key: &str, before: Option<&str>) -> Option<GivenCo
 mod tests {
     use super::*;
     use crate::model::{Status, Volume};
+    use crate::options::MASTERS;
     use crate::store::Edit;
     use crate::supervise::sample;
 
@@ -447,6 +453,40 @@ mod tests {
         };
         assert!(refused(entry("v", "volume")));
         assert!(!refused(entry("w", "volume")) && !refused(entry("v", "status")));
+    }
+
+    #[test]
+    fn no_change_is_undone_in_a_volume_that_stocks_daemon_has_created_anew() {
+        let (before, author) = (sample::volume("v", &["/a"]), ChangeAuthor::default());
+        let mut after = before.clone();
+        after.options.set("auth.allow", "10.0.0.1");
+        let edits = [Edit::PutVolume(Box::new(after.clone()))];
+        let entry = HistoryEntry::of(&sample::view(vec![before]), &edits, &author, 0);
+        assert!(undo(&sample::view(vec![after.clone()]), &entry).is_ok());
+        after.id.0 = uuid::Uuid::from_u128(99);
+        let refusal = undo(&sample::view(vec![after]), &entry).unwrap_err();
+        assert!(refusal.text.contains("another one has its name"), "{}", refusal.text);
+    }
+
+    #[test]
+    fn undoing_a_renaming_renames_no_other_bricks() {
+        let on_storage = |name, path| {
+            let mut volume = sample::volume(name, &[path]);
+            volume.bricks[0].host = "storage".to_owned();
+            volume
+        };
+        let one = |volume: &str, what: &str, before: &str, after: &str| Difference {
+            volume: volume.into(),
+            what: what.into(),
+            before: Some(before.into()),
+            after: Some(after.into()),
+        };
+        let differences =
+            vec![one("", "peer", "admin", "storage"), one("v", "bricks", "admin:/a", "storage:/a")];
+        let entry = HistoryEntry { differences, ..HistoryEntry::default() };
+        assert!(undo(&sample::view(vec![on_storage("v", "/a")]), &entry).is_ok());
+        let both = sample::view(vec![on_storage("v", "/a"), on_storage("w", "/b")]);
+        assert!(undo(&both, &entry).unwrap_err().text.starts_with("Brick storage:/b of w"));
     }
 
     #[test]

@@ -9,7 +9,7 @@ use super::view::View;
 use crate::model::{Global, OptionList, ReplicationSession, SweepChange, Volume};
 use coord_api::{Coordinator, CoordinatorExt, Entry, Key, Limits, Prefix, ReadOpts, Txn};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -59,6 +59,8 @@ pub struct HistoryEntry {
     pub differences: Vec<Difference>,
     /// There were more differences than there is room for.
     pub is_cut: bool,
+    /// The ids of the volumes that it has changed or created, by their names. Former builds have not noted them.
+    pub volume_ids: BTreeMap<String, String>,
 }
 
 /// One thing that has another value after the change. Without `before` there was none, without `after`
@@ -94,6 +96,12 @@ impl Difference {
 impl HistoryEntry {
     /// What `edits` change in what `view` shows.
     pub fn of(view: &View, edits: &[Edit], author: &ChangeAuthor, at: u64) -> HistoryEntry {
+        let volume_id = |edit: &Edit| match edit {
+            Edit::PutVolume(it) | Edit::TakeVolume(it, _) => {
+                Some((it.name.to_string(), it.id.to_string()))
+            }
+            _ => None,
+        };
         HistoryEntry {
             revision: 0,
             at,
@@ -101,6 +109,7 @@ impl HistoryEntry {
             author: author.clone(),
             differences: edits.iter().flat_map(|edit| differences(view, edit)).collect(),
             is_cut: false,
+            volume_ids: edits.iter().filter_map(volume_id).collect(),
         }
     }
 
@@ -116,7 +125,8 @@ impl HistoryEntry {
         let deletions = self.differences.iter().filter(|it| it.is_deletion()).take(DELETIONS_MAX);
         let differences =
             deletions.map(|it| whole(&it.volume, Some(String::new()), None)).collect();
-        let head = HistoryEntry { author, differences, is_cut: true, ..self.clone() };
+        let volume_ids = BTreeMap::new();
+        let head = HistoryEntry { author, differences, is_cut: true, volume_ids, ..self.clone() };
         serde_json::to_vec(&head).expect("texts and numbers")
     }
 

@@ -50,6 +50,7 @@ fn volume() -> Volume {
         start_epoch: 9,
         forced_at: Vec::new(),
         former_expressions: Vec::new(),
+        folder_lookup: None,
         task: Some(Task {
             id,
             kind: TaskKind::FixLayout,

@@ -147,6 +147,7 @@ mod tests {
             start_epoch: 1,
             forced_at: Vec::new(),
             former_expressions: Vec::new(),
+            folder_lookup: None,
             task: Some(task),
             quota: Default::default(),
             sessions: vec![],

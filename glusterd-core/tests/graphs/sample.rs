@@ -77,6 +77,7 @@ pub fn volume(layout: Layout, subvolumes: usize) -> Volume {
         start_epoch: 1,
         forced_at: Vec::new(),
         former_expressions: Vec::new(),
+        folder_lookup: None,
         task: None,
         sessions: vec![],
     };

@@ -22,6 +22,7 @@ mod crash;
 mod dependent_options;
 mod dice;
 mod documents;
+mod emptied_bricks;
 mod events;
 mod field;
 mod findings;

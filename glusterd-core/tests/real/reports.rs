@@ -6,6 +6,7 @@ use super::network;
 use super::operators::finds;
 use super::sandbox::{Kind, Sandbox, is_release_11};
 use super::writer::Writer;
+use std::time::Duration;
 
 const NODES: [usize; 3] = [1, 2, 3];
 const UNDO_LAST: &str = r#"glusterd undo --yes $(glusterd history --json | python3 -c 'import json,sys; print(json.load(sys.stdin)[0]["revision"])')"#;
@@ -1032,4 +1033,38 @@ fn a_brick_on_a_new_disk_counts_in_full_once_its_fsid_is_deleted() {
     assert_eq!(done.exit, 0, "{done:?}");
     field.start(2);
     field.until("each brick has a file system of its own", SETTLE, |_| counts() == "11");
+}
+
+/// The changelog has a barrier of its own, which no option lifts. And bricks refuse to lift a barrier that has ended by itself.
+#[test]
+fn a_barrier_is_lifted_by_undo_and_switched_off_after_its_time_has_run_out() {
+    let sandbox = Sandbox::started(Kind::Ours);
+    sandbox.must("volume create v node1:/srv/b/v force");
+    sandbox.must("volume set v changelog.changelog on");
+    sandbox.must("volume start v");
+    assert_eq!(sandbox.sh("mount -t glusterfs node1:/v /mnt/m").exit, 0);
+    sandbox.must("volume barrier v enable");
+    assert_eq!(sandbox.sh(UNDO_LAST).exit, 0);
+    sandbox.sh("mkdir /mnt/m/d >/dev/null 2>&1 &");
+    let before_the_time_runs_out = Duration::from_secs(60);
+    sandbox.until("a folder is made", before_the_time_runs_out, |it| {
+        it.sh("test -d /srv/b/v/d").exit == 0
+    });
+
+    sandbox.must("volume set v features.barrier-timeout 1 changelog.changelog off");
+    sandbox.must("volume barrier v enable");
+    assert_eq!(sandbox.sh("touch /mnt/m/f && rm /mnt/m/f").exit, 0);
+    sandbox.must("volume barrier v disable");
+    assert!(sandbox.must("volume info v").contains("features.barrier: disable"));
+}
+
+#[test]
+fn enabling_the_shared_storage_deletes_no_brick_of_another_volume() {
+    let field = Field::pool(Plan::of(Backend::Local, 2), 2);
+    let (volume, brick) = ("gluster_shared_storage_old", "/var/lib/glusterd/ss_brick");
+    field.must(1, &format!("volume create {volume} node2:{brick} force"));
+    must(field.node(2), &format!("touch {brick}/file"));
+    let done = field.gluster(1, "volume set all cluster.enable-shared-storage enable");
+    must(field.node(2), &format!("test -f {brick}/file"));
+    assert!(done.exit != 0 && done.err.contains(&format!("{volume} has a brick")), "{done:?}");
 }

@@ -259,7 +259,7 @@ impl Operation for CreateSnapshot {
             id: cx.fresh[0],
             description: self.description.clone(),
             created_ms: (now * 1000).max(last + 1),
-            tells_parent_id: view.op_version() >= OP_VERSION_11
+            tells_parent_id: view.op_version() >= OP_VERSION_11 && !differ_in_dots(&new.bricks)
                 || new.bricks.iter().any(Brick::is_read_only),
             volume: Arc::new(Volume { bricks: new.bricks, ..copy }),
         };
@@ -288,10 +288,23 @@ impl Operation for CreateSnapshot {
     }
 }
 
+/// A brick is told its parent's id by an argument that begins with its path, and that GlusterFS splits at the first dot. So one with a dot
+/// keeps the snapshot's id, and clients drop the bricks that differ from the first one that they reach.
+fn differ_in_dots(bricks: &[Brick]) -> bool {
+    bricks.windows(2).any(|pair| pair[0].path.contains('.') != pair[1].path.contains('.'))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::supervise::sample::{session, view, volume, with_global};
+
+    #[test]
+    fn bricks_that_would_tell_different_ids_are_noticed() {
+        let differ = |paths: &[&str]| differ_in_dots(&volume("v", paths).bricks);
+        assert!(differ(&["/a", "/b", "/b.new"]));
+        assert!(!differ(&["/a", "/b"]) && !differ(&["/a.1", "/a.2"]));
+    }
 
     #[test]
     fn operators_hear_of_limits_and_of_what_goes_for_them() {
