@@ -18,6 +18,7 @@ use super::missing_mounts::{
 use super::motion::{blame_new, by_node, expect_new, mark_new, refuse_former_task};
 use super::remove_brick::carried_progress;
 use super::root_attributes::copy_root_attributes;
+use super::second_set::{gets_second_set, mark_only_set, marks_afterwards};
 use super::shards::refuse_added_shards;
 use super::stale_attributes::may_have_files;
 use super::unreached::refuse_unreached;
@@ -337,6 +338,9 @@ impl Operation for AddBrick {
         }
         refuse_unreachable_quorum(volume, &after)?;
         VolumeGraphs::new(cx).try_bricks(volume, &after).map_err(Refusal::staged)?;
+        if gets_second_set(volume, &after) {
+            mark_only_set(cx, volume).await?;
+        }
         let joining = JoiningBricks::between(volume, &after);
         let empty: Vec<String> = match raises && volume.is_started() {
             true => joining.bricks().map(|brick| brick.id.clone()).collect(),
@@ -369,8 +373,10 @@ fn commit(
     placed: &[PlacedBrick],
 ) -> Commit {
     let mut after = joining.volume.clone();
-    if before.bricks.len() == before.layout.leaf() && after.bricks.len() > after.layout.leaf() {
+    let mut afterwards = Vec::new();
+    if gets_second_set(before, &after) {
         after.need_folder_lookup(LookupDepth::Top);
+        afterwards = marks_afterwards(cx, before, before.bricks.iter());
     }
     // An earlier version would look like a store that was set back.
     let back = Volume { version: before.version + 2, ..before.clone() };
@@ -380,6 +386,7 @@ fn commit(
         note: overridden(placed),
         hooks: Some(CommandHooks::add_brick(&after.name, &cx.node.workdir)),
         new_bricks: Some(joining),
+        afterwards,
         if_failed: vec![Edit::PutVolume(Box::new(back))],
         after_take_back: by_node(placed).into_iter().map(unmark).collect(),
         ..Commit::next_version(after).and(progress)

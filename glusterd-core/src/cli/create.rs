@@ -10,12 +10,15 @@ use super::former_bricks::{
 };
 use super::motion::by_node;
 use super::root_attributes::align_roots;
+use super::second_set::marks_afterwards;
 use super::set::{of_node, question};
 use crate::model::{
-    Brick, BrickSpec, Credentials, Kind, Layout, LookupDepth, Refusal, ThinArbiter, Transport,
-    Volume, VolumeId, VolumeName, is_volfile_word,
+    Brick, BrickSpec, Credentials, Kind, Layout, LookupDepth, NodeId, Refusal, ThinArbiter,
+    Transport, Volume, VolumeId, VolumeName, is_volfile_word,
 };
-use crate::ops::{Access, CommandHooks, Commit, MarkBricks, Operation, PlanContext, UnmarkBricks};
+use crate::ops::{
+    Access, CommandHooks, Commit, MarkBricks, NodeRequest, Operation, PlanContext, UnmarkBricks,
+};
 use crate::options::Needs;
 use crate::rpc::Dict;
 use crate::store::Edit;
@@ -173,9 +176,7 @@ impl Operation for CreateVolume {
         if volume.bricks.len() % self.layout.leaf() != 0 {
             return Err(Refusal::staged("Failed to create volume files"));
         }
-        if placed.iter().any(has_former_contents) && !placed.iter().all(has_former_contents) {
-            volume.need_folder_lookup(LookupDepth::All);
-        }
+        let afterwards = prepare_former_folders(cx, &mut volume, &placed);
         let aligned = align_roots(&volume, &placed, self.force)?;
         let aligned = aligned.into_iter().map(|(node, request)| (node, request.into()));
         reply.set_str("volume-id", volume.id.to_string());
@@ -192,12 +193,28 @@ impl Operation for CreateVolume {
         Ok(Some(Commit {
             first: mark.chain(aligned).collect(),
             hooks: Some(CommandHooks::plain("create", &volume.name)),
+            afterwards,
             if_failed: vec![Edit::DeleteVolume(volume.name.clone())],
             after_take_back: unmark.collect(),
             note: overridden(&placed),
             ..Commit::volume(volume)
         }))
     }
+}
+
+/// For empty sets beside former bricks, which may have been their volume's only set. Returns what nodes do once the volume is there.
+fn prepare_former_folders(
+    cx: &PlanContext<'_>,
+    volume: &mut Volume,
+    placed: &[PlacedBrick],
+) -> Vec<(NodeId, NodeRequest)> {
+    let is_filled = |set: &[PlacedBrick]| set.iter().any(has_former_contents);
+    if !is_filled(placed) || placed.chunks(volume.layout.leaf()).all(is_filled) {
+        return Vec::new();
+    }
+    volume.need_folder_lookup(LookupDepth::All);
+    let former = volume.bricks.iter().zip(placed).filter(|(_, it)| has_former_contents(it));
+    marks_afterwards(cx, volume, former.map(|(brick, _)| brick))
 }
 
 #[cfg(test)]
@@ -207,7 +224,7 @@ mod tests {
     use crate::host::BrickPlace;
     use crate::model::Status;
     use crate::ops::scripted::ScriptedNodes;
-    use crate::ops::{HostFacts, NodeRequest, NodeResponse};
+    use crate::ops::{HostFacts, NodeResponse};
     use crate::options::NodeFacts;
     use crate::supervise::sample;
 

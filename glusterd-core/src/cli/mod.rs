@@ -57,6 +57,7 @@ mod reset;
 mod restarted;
 mod root_attributes;
 mod second_names;
+mod second_set;
 mod set;
 mod shards;
 mod shared_process;

@@ -3,6 +3,7 @@
 use super::brick_entries::{BrickEntry, EntryPage};
 use super::brick_root::{BrickRoot, RootAttributes};
 use super::heal_index::FragmentVersions;
+use super::metadata_set::MetadataMarks;
 use async_trait::async_trait;
 use std::collections::BTreeSet;
 use std::io;
@@ -61,4 +62,7 @@ pub trait BrickFiles {
 
     /// Returns when the attributes and the names of a folder are on its disk. A link at the end of the path is not followed.
     async fn flush_folder(&self, path: &str) -> io::Result<()>;
+
+    /// Notes in the brick's folders that the owner and mode count which they have on its set. It walks the whole brick.
+    async fn mark_metadata_set(&self, marks: &MetadataMarks) -> io::Result<()>;
 }

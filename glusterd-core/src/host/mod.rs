@@ -25,6 +25,7 @@ mod heal_index;
 mod hooks;
 mod loaded_files;
 mod lost_pid_files;
+mod metadata_set;
 mod mount_broker;
 mod mount_rules;
 mod mount_table;
@@ -77,6 +78,7 @@ pub use hooks::{
 };
 pub use loaded_files::LoadedFiles;
 pub use lost_pid_files::{restore_pid_file, restore_pid_files};
+pub use metadata_set::MetadataMarks;
 pub use mount_broker::MountBroker;
 pub use mount_table::PlaceOnDevice;
 pub use own_task::in_own_task;

@@ -6,6 +6,7 @@ use super::brick_root::{self, BrickRoot, RootAttributes};
 use super::files::blocking;
 use super::former_files;
 use super::heal_index::{self, FragmentVersions};
+use super::metadata_set::{self, MetadataMarks};
 use super::quarantine;
 use super::real::RealHost;
 use async_trait::async_trait;
@@ -90,5 +91,10 @@ impl BrickFiles for RealHost {
     async fn flush_folder(&self, path: &str) -> io::Result<()> {
         let path = path.to_owned();
         blocking(move || brick_root::flush(&path)).await
+    }
+
+    async fn mark_metadata_set(&self, marks: &MetadataMarks) -> io::Result<()> {
+        let marks = marks.clone();
+        blocking(move || metadata_set::mark(&marks)).await
     }
 }

@@ -11,9 +11,9 @@
 use super::node::LocalNode;
 use super::node_locks::make_mount_folder;
 use crate::host::{Command, in_own_task};
-use crate::model::{Brick, FolderLookup, LookupDepth, Volume, VolumeId, VolumeName, server_port};
+use crate::model::{Brick, FolderLookup, LookupDepth, Volume, VolumeId, VolumeName};
 use crate::store::{Edit, Freshness, View};
-use crate::volgen::{Spec, graph};
+use crate::volgen::{Spec, file_name, graph};
 use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::sync::Arc;
@@ -95,7 +95,7 @@ async fn restore(local: Arc<LocalNode>, own: OwnLookup) {
     }
 }
 
-/// Waits until this node hands out a volfile with all sets, and has started its bricks.
+/// Waits until this node has a volfile with all sets, and clients have heard of them.
 async fn await_volfile(local: &LocalNode, name: &VolumeName) {
     let (revision, names) = (local.store.view().revision, std::slice::from_ref(name));
     let mut progress = local.converger.progress();
@@ -162,9 +162,8 @@ async fn look_up(
         format!("{}/lost-folders.log", host.dirs().log),
         depth.to_string(),
         passed.to_owned(),
-        format!("--volfile-server={}", local.volfile_server()),
-        // With this volfile the client follows changes of bricks, and does not count as a mount that has heard of them.
-        format!("--volfile-id=rebalance/{}", volume.name),
+        format!("{}/{}", host.dirs().volume_files(volume), file_name(volume, Spec::Rebalance)),
+        volume.name.to_string(),
     ];
     // Whoever aborts the task must not leave a mount behind.
     in_own_task(async move {
@@ -173,7 +172,7 @@ async fn look_up(
         // It has the volume's password, and lies in a folder that root alone can enter.
         host.write_file(&format!("{mounts}.vol"), 0o600, volfile.as_bytes()).await?;
         let script = Command::new("/bin/sh").args(["-c", LOOK_UP, "sh", &mounts]);
-        let script = script.args(arguments).args(server_port());
+        let script = script.args(arguments);
         Ok(host.run(&script, LISTING_BOUND).await?.is_success())
     })
     .await

@@ -1,4 +1,4 @@
-# Looks the folders of one brick up through a mount of its volume. It fails unless all sets were up all the time and each folder is made.
+# Looks the folders of one brick up through mounts of its volume. It fails unless all sets were up all the time and each folder is made.
 #
 # Arguments:
 #   1  an empty folder for the mounts, with the volfile of the brick's client at its name and `.vol`; both are removed
@@ -6,43 +6,58 @@
 #   3  the log of the clients
 #   4  the greatest depth
 #   5  a brick of this node whose folders are passed over, or nothing
-#   the rest: where the client of the volume gets its volfile
+#   6  the volume's volfile for rebalancing
+#   7  the name of its top translator
+#
+# A client that has made a folder on a set takes its owner and mode away if it looks it up again before another client has
+# (`cli/second_set.rs`). So each folder is looked up through two clients in a row. FUSE asks twice, which their cache absorbs.
 set -u
-export LC_ALL=C own=$5 volume=/proc/self/fd/3
-mounts=$1 lock=$2 log=$3 depth=$4
-shift 5
+export LC_ALL=C own=$5 volfile=$6 first=/proc/self/fd/5 second=/proc/self/fd/6
+mounts=$1 lock=$2 log=$3 depth=$4 top=$7
 
 client() {
-  # Under this name it does not count as a user's mount.
-  timeout 45 /usr/sbin/glusterfs --process-name lost-folders --no-root-squash --use-readdirp=no -l "$log" "$@" 4>&-
+  # Under this name, and without a daemon, it does not count as a user's mount.
+  mkdir "$mounts/$1" &&
+    timeout 45 /usr/sbin/glusterfs --process-name lost-folders --no-root-squash --use-readdirp=no -l "$log" --volfile "$2" "$mounts/$1" 4>&-
+}
+
+with_cache() {
+  cat <&7 &&
+    printf 'volume %s-md-cache\n type performance/md-cache\n option md-cache-timeout 60\n subvolumes %s\nend-volume\n' "$top" "$top"
 }
 
 # The mounts are detached at once, and end with the script.
-command exec 4>"$lock" && flock -n 4 && mkdir "$mounts/brick" "$mounts/volume" &&
-  client --read-only --volfile "$mounts.vol" "$mounts/brick" && client "$@" "$mounts/volume" &&
-  command exec 3<"$mounts/volume" && cd "$mounts/brick"
+command exec 4>"$lock" 7<"$volfile" && flock -n 4 && with_cache >"$mounts/vol" &&
+  client brick "$mounts.vol" && client first "$mounts/vol" && client second "$mounts/vol" &&
+  command exec 5<"$mounts/first" 6<"$mounts/second" && cd "$mounts/brick"
 failed=$?
-for it in brick volume; do
+for it in brick first second; do
   /bin/umount -l "$mounts/$it"
   rmdir "$mounts/$it"
 done
-rm "$mounts.vol"
+rm "$mounts.vol" "$mounts/vol"
 rmdir "$mounts" "${mounts%/*}"
 [ $failed = 0 ] || exit
 
 # Prints how often sets have come or gone, if all are up. A client mounts also without its bricks.
 changes() {
-  graph=$volume/.meta/graphs/active
-  stat -f . >/dev/null &&
+  stat -f . >/dev/null || return
+  for graph in $first/.meta/graphs/active $second/.meta/graphs/active; do
     ! grep -qsE '^(up|subvolume_status.*) = 0' $graph/*-dht/private $graph/*-replicate-*/private $graph/*-disperse-*/private &&
-    grep '^gen = ' $graph/*-dht/private
+      grep '^gen = ' $graph/*-dht/private || return
+  done
 }
 
-# A path that is too long for the brick is looked up, and not looked for.
+# Clients with former bricks would give folders a layout that lacks the new ones, so a new volfile ends the walk. A path that is too long
+# for the brick is looked up, and not looked for.
 each='for it; do
-  if [ -z "$own" ] || [ $((${#own} + ${#it})) -gt 4000 ]; then
-    stat "$volume/$it" >/dev/null
-  elif [ ! -d "$own/$it" ] && stat "$volume/$it" >/dev/null && [ ! -d "$own/$it" ] && [ -d "$it" ]; then
+  if [ ! "$volfile" -ef /proc/self/fd/7 ]; then
+    echo is not made
+    kill $PPID
+    exit
+  elif [ -z "$own" ] || [ $((${#own} + ${#it})) -gt 4000 ]; then
+    stat "$first/$it" "$second/$it" >/dev/null
+  elif [ ! -d "$own/$it" ] && stat "$first/$it" "$second/$it" >/dev/null && [ ! -d "$own/$it" ] && [ -d "$it" ]; then
     echo is not made
   fi
 done; true'

@@ -1,11 +1,15 @@
-//! A node's part in giving new bricks what the volume's root has; `cli/root_attributes.rs` says why.
+//! A node's part in giving new bricks what the volume's root has; `cli/root_attributes.rs` says why. The same for the folders below it is in `cli/second_set.rs`.
 
 use super::node::LocalNode;
 use super::request::{GetBrickRoot, SetRootAttributes};
-use crate::host::{BrickRoot, in_own_task, reason};
+use crate::host::{BrickRoot, MetadataMarks, in_own_task, reason};
 use crate::model::Refusal;
 use std::io::ErrorKind;
+use std::time::Duration;
 use uuid::Uuid;
+
+/// Longest wait for the walk over a brick's folders, which goes on afterwards.
+const WALK_BOUND: Duration = Duration::from_secs(20);
 
 impl LocalNode {
     /// # Errors
@@ -48,6 +52,35 @@ impl LocalNode {
             Ok(())
         })
         .await
+    }
+
+    /// `Some`: why not all folders are marked yet. Once a walk has come through, a later one only catches up, and need not end in time.
+    ///
+    /// # Errors
+    /// The brick cannot be read or written.
+    pub(super) async fn mark_metadata_set(
+        &self,
+        asked: &MetadataMarks,
+    ) -> Result<Option<String>, Refusal> {
+        let (host, marks, own) = (self.host.clone(), self.marks.clone(), asked.clone());
+        let walk = in_own_task(async move {
+            let _turn = marks.walk_turns.take(&own.brick).await;
+            let marked = host.mark_metadata_set(&own).await;
+            tracing::info!(brick = own.brick, ?marked, "folders are prepared for a second set");
+            marks.walked.lock().insert((own.volume_id, own.brick));
+            marked
+        });
+        match tokio::time::timeout(WALK_BOUND, walk).await {
+            Ok(marked) => marked.map(|()| None).map_err(|error| Refusal::staged(reason(&error))),
+            Err(_)
+                if self.marks.walked.lock().contains(&(asked.volume_id, asked.brick.clone())) =>
+            {
+                Ok(None)
+            }
+            Err(_) => {
+                Ok(Some("its node is at it, and logs 'folders are prepared' at the end".to_owned()))
+            }
+        }
     }
 
     /// For a folder that does not become a brick after all, while it has the mark: its next volume must not get this one's rights.

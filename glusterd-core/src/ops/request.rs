@@ -15,7 +15,9 @@ use super::response::{
 use super::roots::NodeRoots;
 use super::session_settings::SettingCheck;
 use crate::health::{BrickTrend, MountsByBrick};
-use crate::host::{BrickEntry, BrickRoot, EntryPage, FragmentVersions, RootAttributes};
+use crate::host::{
+    BrickEntry, BrickRoot, EntryPage, FragmentVersions, MetadataMarks, RootAttributes,
+};
 use crate::model::{Brick, Volume};
 use crate::options::NodeFacts;
 use crate::rpc::Dict;
@@ -211,6 +213,8 @@ requests! {{
     MarkEmpty: MarkEmpty { paths: Vec<String>, } -> ();
     /// Flush these folders of bricks, as far as they exist.
     FlushFolders: FlushFolders { paths: Vec<String>, } -> ();
+    /// Mark the folders of this brick for a second set. Says why if that is not through yet.
+    MarkMetadataSet: MarkMetadataSet { marks: MetadataMarks, } -> Option<String>;
     /// What has the root of this brick that new bricks should have too? One without the mark of `volume_id` does not say.
     GetBrickRoot: GetBrickRoot { path: String, volume_id: Uuid, } -> BrickRoot;
     /// Give that to the root of this new brick, which has the mark.

@@ -77,6 +77,7 @@ impl LocalNode {
             NodeRequest::ResumeBrick(r) => response(r, self.resume_brick(r).await),
             NodeRequest::MarkEmpty(r) => response(r, self.mark_empty(&r.paths).await),
             NodeRequest::FlushFolders(r) => response(r, self.flush_folders(&r.paths).await),
+            NodeRequest::MarkMetadataSet(r) => response(r, self.mark_metadata_set(&r.marks).await),
             NodeRequest::GetBrickRoot(r) => response(r, self.brick_root(r).await),
             NodeRequest::RestoreRoot(r) => done(self.restore_root(r.volume_id, &r.path)).await,
             NodeRequest::SetRootAttributes(r) => response(r, self.set_root_attributes(r).await),

@@ -12,7 +12,7 @@ const CTIME: &str = "features.ctime";
 pub(super) const EXTRA_REGEX: &str = "cluster.extra-hash-regex";
 pub(super) const IO_URING: &str = "storage.linux-io_uring";
 const RSYNC_REGEX: &str = "cluster.rsync-hash-regex";
-const LAYOUT_ATTRIBUTE: &str = "cluster.dht-xattr-name";
+pub const LAYOUT_ATTRIBUTE: &str = "cluster.dht-xattr-name";
 const LOOKUP_OPTIMIZE: &str = "cluster.lookup-optimize";
 
 /// A key that ends with `*` stands for all that begin so.

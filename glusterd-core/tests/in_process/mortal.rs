@@ -14,7 +14,7 @@ use glusterd_core::host::fake::FakeHost;
 use glusterd_core::host::{
     BrickEntry, BrickFiles, BrickPlace, BrickReady, BrickRoot, BrickUsage, ClientMount, Command,
     Contact, Dirs, EntryPage, Exit, FragmentVersions, FsDetail, HookRun, Host, MarkBrick,
-    OperatorEvent, PlannedSnapshot, PrepareBrick, Process, ProcessRef, ProcessUsage,
+    MetadataMarks, OperatorEvent, PlannedSnapshot, PrepareBrick, Process, ProcessRef, ProcessUsage,
     RootAttributes, Signal, SnapshotDriver, SnapshotSpace, StartBrick, VolumeIdCheck,
 };
 use glusterd_core::membership::{MemberClient, Unanswered};
@@ -330,6 +330,10 @@ impl BrickFiles for MortalHost {
 
     async fn flush_folder(&self, path: &str) -> io::Result<()> {
         self.host.flush_folder(path).await
+    }
+
+    async fn mark_metadata_set(&self, marks: &MetadataMarks) -> io::Result<()> {
+        self.host.mark_metadata_set(marks).await
     }
 
     async fn replace_root(

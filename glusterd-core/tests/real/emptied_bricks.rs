@@ -4,6 +4,9 @@ use super::field::{Backend, Field, Plan, SETTLE};
 use super::former_bricks::{delete, in_new_mount, must, refused, with_mounted};
 use super::writer::Writer;
 
+/// Of the folders of [`fill`].
+const OWNERS: &str = "stat -c %u:%g:%a -- */s */s/.. | sort -u";
+
 fn empty_and_reset(field: &Field, node: usize) {
     let brick = format!("node{node}:/srv/b/v");
     field.must_soon(1, &format!("volume reset-brick v {brick} start"));
@@ -15,18 +18,29 @@ fn fill(field: &Field) {
     must(
         &field.client,
         "cd /mnt/m && for d in $(seq 20) 'a b' -c; do mkdir -p -- \"$d/s\" && \
-         for f in $(seq 5); do echo x | tee -- \"$d/$f\" > \"$d/s/$f\"; done; done",
+         for f in $(seq 5); do echo x | tee -- \"$d/$f\" > \"$d/s/$f\"; done; done && chown -R 7:8 ./* && chmod -R o= ./*",
     );
 }
 
-/// Waits until a new mount lists all folders of [`fill`], and reads so many files.
+/// Waits until the daemons have made so many `lookups`, and a new mount lists all folders of [`fill`], and reads so many files.
 #[track_caller]
-fn await_listing(field: &Field, files: usize) {
+fn await_listing(field: &Field, lookups: usize, files: usize) {
     assert!(files > 0);
     let seen = "find . -type d -name s | wc -l; find . -type f -name '?' -exec cat {} + | wc -l";
+    // A mount that looks a folder up before the daemon does, and once more, would take its owner away.
+    field.until("the folders are looked up", SETTLE, |field| {
+        let log = |node| field.node(node).read("/var/log/glusterfs/glusterd.log");
+        field.all().map(|node| log(node).matches("folders are looked up").count()).sum::<usize>()
+            >= lookups
+    });
     field.until("all folders and files are listed", SETTLE, |field| {
         in_new_mount(field, seen) == format!("22\n{files}\n")
     });
+    field.until("the lookup is over", SETTLE, |field| {
+        let left = "pgrep -f '[l]ost-folders'; ls -d /run/gluster/tmp/mnt*";
+        field.all().all(|node| field.node(node).sh(left).out.is_empty())
+    });
+    assert_eq!(in_new_mount(field, OWNERS), "7:8:750\n");
 }
 
 /// In `/srv/b/v` of these nodes.
@@ -44,7 +58,7 @@ fn files_of_other_bricks_are_listed_after_a_brick_without_copies_was_emptied() {
     fill(&field);
     must(&field.client, "setfattr -n user.kept -v 1 /mnt/m");
     empty_and_reset(&field, 1);
-    await_listing(&field, files_on(&field, &[2, 3]));
+    await_listing(&field, 1, files_on(&field, &[2, 3]));
     assert_eq!(field.node(1).sh("getfattr --only-values -n user.kept /srv/b/v").out, "1");
 
     // No folder is made while a brick is down, so the next daemon has to go on.
@@ -53,16 +67,12 @@ fn files_of_other_bricks_are_listed_after_a_brick_without_copies_was_emptied() {
     field.kill(1);
     field.start(1);
     field.must_soon(1, "volume start v force");
-    await_listing(&field, files_on(&field, &[3]));
-    field.until("no mount is left", SETTLE, |field| {
-        let left = "pgrep -f '[l]ost-folders'; ls -d /run/gluster/tmp/mnt*";
-        field.all().all(|node| field.node(node).sh(left).out.is_empty())
-    });
+    await_listing(&field, 2, files_on(&field, &[3]));
 }
 
 /// The root of a single set has no layout, and gets one over both.
 #[test]
-fn all_folders_are_listed_when_a_volume_gets_its_second_set() {
+fn folders_stay_listed_and_keep_their_owners_when_a_volume_gets_its_second_set() {
     let field = with_mounted("volume create v replica 3 node{1,2,3}:/srv/b/v force");
     fill(&field);
     let writer = Writer::begin(&field.client);
@@ -71,8 +81,13 @@ fn all_folders_are_listed_when_a_volume_gets_its_second_set() {
         field.node(3).sh("ls /srv/b/w | grep -c '^[0-9]*$'").out == "20\n"
             && field.client.sh("find /mnt/m -type d -name s | wc -l").out == "22\n"
     });
+    // It is a client's second lookup that takes the owner and the mode away.
+    for _ in 0..3 {
+        let seen = field.client.sh(&format!("sleep 1.1; cd /mnt/m && {OWNERS}"));
+        assert_eq!(seen.out, "7:8:750\n");
+    }
     writer.end(&field.client);
-    await_listing(&field, 220);
+    await_listing(&field, 1, 220);
 }
 
 /// As the daemon advises for a lost disk; and then with the former bricks beside an empty one.
@@ -83,13 +98,13 @@ fn files_that_stay_are_listed_when_an_empty_brick_takes_the_place_of_a_lost_one(
     field.must(1, "volume reset-brick v node3:/srv/b/v start");
     field.must(1, "volume add-brick v node3:/srv/b/w force");
     field.must(1, "volume remove-brick v node3:/srv/b/v force");
-    await_listing(&field, files_on(&field, &[1, 2]));
+    await_listing(&field, 1, files_on(&field, &[1, 2]));
 
     field.mount("v");
     delete(&field);
     field.must(1, "volume create v node3:/srv/b/x node1:/srv/b/v force");
     field.must(1, "volume start v");
-    await_listing(&field, files_on(&field, &[1]));
+    await_listing(&field, 2, files_on(&field, &[1]));
 }
 
 #[test]
@@ -103,7 +118,7 @@ fn files_of_other_sets_are_listed_after_all_fragments_of_one_were_lost() {
         field.must_soon(1, &format!("volume reset-brick v node{node}:/srv/b/v start"));
     }
     field.all().for_each(|node| empty_and_reset(&field, node));
-    await_listing(&field, 220 - lost);
+    await_listing(&field, 1, 220 - lost);
 }
 
 /// With stock's daemon the first mount sets all roots to 0:0 and mode 000.

@@ -5,6 +5,7 @@ use super::super::{
     BrickEntry, BrickFiles, BrickRoot, EntryPage, FragmentVersions, RootAttributes,
 };
 use super::FakeHost;
+use crate::host::metadata_set::MetadataMarks;
 use async_trait::async_trait;
 use std::collections::BTreeSet;
 use std::io;
@@ -67,6 +68,10 @@ impl BrickFiles for FakeHost {
         _: &RootAttributes,
     ) -> io::Result<RootAttributes> {
         Ok(RootAttributes::default())
+    }
+
+    async fn mark_metadata_set(&self, _: &MetadataMarks) -> io::Result<()> {
+        Ok(())
     }
 
     async fn flush_folder(&self, _: &str) -> io::Result<()> {
