@@ -48,16 +48,15 @@ changes() {
   done
 }
 
-# Clients with former bricks would give folders a layout that lacks the new ones, so a new volfile ends the walk. A path that is too long
-# for the brick is looked up, and not looked for.
-each='for it; do
-  if [ ! "$volfile" -ef /proc/self/fd/7 ]; then
-    echo is not made
-    kill $PPID
-    exit
-  elif [ -z "$own" ] || [ $((${#own} + ${#it})) -gt 4000 ]; then
-    stat "$first/$it" "$second/$it" >/dev/null
-  elif [ ! -d "$own/$it" ] && stat "$first/$it" "$second/$it" >/dev/null && [ ! -d "$own/$it" ] && [ -d "$it" ]; then
+# Clients with former bricks would give folders a layout that lacks the new ones, so a new volfile ends the walk. So does a second client
+# that fails. A path that is too long for the brick is looked up, and not looked for.
+each='end() { echo is not made; kill $PPID; exit; }
+look() { stat "$first/$it" >/dev/null && { stat "$second/$it" >/dev/null || [ ! -d "$it" ] || end; }; }
+for it; do
+  [ "$volfile" -ef /proc/self/fd/7 ] || end
+  if [ -z "$own" ] || [ $((${#own} + ${#it})) -gt 4000 ]; then
+    look
+  elif [ ! -d "$own/$it" ] && look && [ ! -d "$own/$it" ] && [ -d "$it" ]; then
     echo is not made
   fi
 done; true'

@@ -13,7 +13,7 @@ use crate::model::{Refusal, Volume};
 use crate::store::{Freshness, Store, View};
 use crate::supervise::Turns;
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,8 +91,8 @@ pub struct Marks {
     /// What folders had before they got the attributes of a volume's root, by its id and their paths.
     pub(super) former_roots: Mutex<BTreeMap<(Uuid, String), RootAttributes>>,
     pub(super) root_turns: Turns<String>,
-    /// The bricks whose folders have all been marked for a second set once, each with the id of its volume.
-    pub(super) walked: Mutex<BTreeSet<(Uuid, String)>>,
+    /// When the last walk has ended that marks a brick's folders for a second set, by the id of its volume and its path.
+    pub(super) walked: Mutex<BTreeMap<(Uuid, String), Instant>>,
     pub(super) walk_turns: Turns<String>,
     /// Notes of an earlier one are dealt with.
     cleaned_up: watch::Sender<bool>,

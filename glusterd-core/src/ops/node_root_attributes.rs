@@ -6,10 +6,13 @@ use crate::host::{BrickRoot, MetadataMarks, in_own_task, reason};
 use crate::model::Refusal;
 use std::io::ErrorKind;
 use std::time::Duration;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 /// Longest wait for the walk over a brick's folders, which goes on afterwards.
 const WALK_BOUND: Duration = Duration::from_secs(20);
+/// For so long after its end a walk counts. Folders are made meanwhile.
+const WALK_VALIDITY: Duration = Duration::from_secs(3600);
 
 impl LocalNode {
     /// # Errors
@@ -54,7 +57,7 @@ impl LocalNode {
         .await
     }
 
-    /// `Some`: why not all folders are marked yet. Once a walk has come through, a later one only catches up, and need not end in time.
+    /// `Some`: why not all folders are marked yet. Soon after a walk has come through, the next one only catches up, and need not end in time.
     ///
     /// # Errors
     /// The brick cannot be read or written.
@@ -62,21 +65,22 @@ impl LocalNode {
         &self,
         asked: &MetadataMarks,
     ) -> Result<Option<String>, Refusal> {
-        let (host, marks, own) = (self.host.clone(), self.marks.clone(), asked.clone());
+        let key = (asked.volume_id, asked.brick.clone());
+        let is_walked =
+            || self.marks.walked.lock().get(&key).is_some_and(|at| at.elapsed() < WALK_VALIDITY);
+        // A walk that catches up may still run when the second set is there.
+        let own = MetadataMarks { is_only_set: asked.is_only_set && !is_walked(), ..asked.clone() };
+        let (host, marks) = (self.host.clone(), self.marks.clone());
         let walk = in_own_task(async move {
             let _turn = marks.walk_turns.take(&own.brick).await;
             let marked = host.mark_metadata_set(&own).await;
             tracing::info!(brick = own.brick, ?marked, "folders are prepared for a second set");
-            marks.walked.lock().insert((own.volume_id, own.brick));
+            marks.walked.lock().insert((own.volume_id, own.brick), Instant::now());
             marked
         });
         match tokio::time::timeout(WALK_BOUND, walk).await {
             Ok(marked) => marked.map(|()| None).map_err(|error| Refusal::staged(reason(&error))),
-            Err(_)
-                if self.marks.walked.lock().contains(&(asked.volume_id, asked.brick.clone())) =>
-            {
-                Ok(None)
-            }
+            Err(_) if is_walked() => Ok(None),
             Err(_) => {
                 Ok(Some("its node is at it, and logs 'folders are prepared' at the end".to_owned()))
             }
