@@ -9,7 +9,7 @@
 use crate::host::MetadataMarks;
 use crate::model::{Brick, NodeId, Refusal, Volume};
 use crate::ops::{MarkMetadataSet, NodeRequest, PlanContext};
-use crate::options::LAYOUT_ATTRIBUTE;
+use crate::options::layout_attribute;
 
 pub fn gets_second_set(before: &Volume, after: &Volume) -> bool {
     before.bricks.len() == before.layout.leaf() && after.bricks.len() > after.layout.leaf()
@@ -55,11 +55,10 @@ pub fn marks_afterwards<'v>(
 }
 
 fn request(volume: &Volume, brick: &Brick, is_only_set: bool) -> (NodeId, MarkMetadataSet) {
-    let attribute = volume.options.value(LAYOUT_ATTRIBUTE).unwrap_or("trusted.glusterfs.dht");
     let marks = MetadataMarks {
         brick: brick.path.clone(),
         volume_id: volume.id.0,
-        layout_attribute: attribute.to_owned(),
+        layout_attribute: layout_attribute(volume).to_owned(),
         is_only_set,
     };
     (brick.node, MarkMetadataSet { marks })

@@ -107,7 +107,7 @@ fn is_too_long(root: &Path, path: &Path) -> bool {
 }
 
 /// Clients delete files and folders while they are listed, and put other files or links in the place of folders.
-fn is_gone(error: &io::Error) -> bool {
+pub(super) fn is_gone(error: &io::Error) -> bool {
     let errno = Errno::from_io_error(error);
     matches!(errno, Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::NAMETOOLONG))
 }

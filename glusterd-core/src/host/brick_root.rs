@@ -103,7 +103,7 @@ fn open(path: &str) -> io::Result<OwnedFd> {
     Ok(fs::open(path, flags, Mode::empty())?)
 }
 
-fn open_marked(path: &str, volume_id: Uuid) -> io::Result<OwnedFd> {
+pub(super) fn open_marked(path: &str, volume_id: Uuid) -> io::Result<OwnedFd> {
     let folder = open(path)?;
     match value(&folder, VOLUME_ID)? == volume_id.as_bytes() {
         true => Ok(folder),

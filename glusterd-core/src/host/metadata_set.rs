@@ -1,8 +1,8 @@
 //! Notes in a brick's folders that its set is the one whose owner and mode count; `cli/second_set.rs` says why. All calls block.
 
-use super::brick_dir::VOLUME_ID;
-use rustix::fs::{XattrFlags, getxattr, lgetxattr, lsetxattr, syncfs};
-use rustix::io::Errno;
+use super::brick_entries::is_gone;
+use super::brick_root::open_marked;
+use rustix::fs::{XattrFlags, lgetxattr, lsetxattr, syncfs};
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -29,16 +29,13 @@ pub struct MetadataMarks {
 /// # Errors
 /// The brick lacks the volume's id; or the first folder that cannot be read or marked, after all others are done.
 pub(super) fn mark(asked: &MetadataMarks) -> io::Result<()> {
-    let (root, mut id) = (Path::new(&asked.brick), [0; 16]);
-    getxattr(root, VOLUME_ID, &mut id[..])?;
-    if id != *asked.volume_id.as_bytes() {
-        return Err(io::Error::other("it has the mark of another volume"));
-    }
-    let (mut waiting, mut outcome) = (vec![root.to_owned()], Ok(()));
+    // The slash follows a link in the place of the root, as the brick's process does.
+    let root = open_marked(&format!("{}/", asked.brick), asked.volume_id)?;
+    let (mut waiting, mut outcome) = (vec![PathBuf::from(&asked.brick)], Ok(()));
     while let Some(folder) = waiting.pop() {
         outcome = outcome.and(unless_gone(mark_children(asked, &folder, &mut waiting)));
     }
-    syncfs(std::fs::File::open(root)?)?;
+    syncfs(root)?;
     outcome
 }
 
@@ -68,19 +65,18 @@ fn mark_children(
     outcome
 }
 
-/// Clients delete and rename folders meanwhile, and any user can nest them deeper than Linux takes a path.
+/// Clients delete and rename folders meanwhile, and any user can nest them deeper than Linux takes a path. A mark may be there already.
 fn unless_gone(done: io::Result<()>) -> io::Result<()> {
-    match done.as_ref().err().and_then(Errno::from_io_error) {
-        Some(Errno::EXIST | Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::NAMETOOLONG) => {
-            Ok(())
-        }
-        _ => done,
+    match done {
+        Err(error) if is_gone(&error) || error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+        done => done,
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::VOLUME_ID;
 
     #[test]
     fn beside_other_sets_only_folders_from_the_time_of_one_set_are_marked() {

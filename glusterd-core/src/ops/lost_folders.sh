@@ -1,4 +1,5 @@
-# Looks the folders of one brick up through mounts of its volume. It fails unless all sets were up all the time and each folder is made.
+# Looks the folders of one brick up through mounts of its volume. It fails unless all sets were up all the time and the brick that is
+# passed over has got each folder. Whether other bricks have is not checked.
 #
 # Arguments:
 #   1  an empty folder for the mounts, with the volfile of the brick's client at its name and `.vol`; both are removed

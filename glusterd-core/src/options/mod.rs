@@ -50,8 +50,8 @@ pub use help::{escape_xml, help_text, help_xml};
 pub use map::OptionMap;
 pub use node::{TranslatorNode, check_nodes};
 pub use of_data::{
-    COMPRESSION, LAYOUT_ATTRIBUTE, binding_options_apart, changes_expressions, is_bound_to_data,
-    is_needed_by_files, note_former_expressions, own_binding_options, rehashed_names,
+    COMPRESSION, binding_options_apart, changes_expressions, is_bound_to_data, is_needed_by_files,
+    layout_attribute, note_former_expressions, own_binding_options, rehashed_names,
     renamed_attribute, storage_rules, with_stale_attributes,
 };
 pub use of_process::{is_apart, process_options_apart};

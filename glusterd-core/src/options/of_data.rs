@@ -12,7 +12,7 @@ const CTIME: &str = "features.ctime";
 pub(super) const EXTRA_REGEX: &str = "cluster.extra-hash-regex";
 pub(super) const IO_URING: &str = "storage.linux-io_uring";
 const RSYNC_REGEX: &str = "cluster.rsync-hash-regex";
-pub const LAYOUT_ATTRIBUTE: &str = "cluster.dht-xattr-name";
+const LAYOUT_ATTRIBUTE: &str = "cluster.dht-xattr-name";
 const LOOKUP_OPTIMIZE: &str = "cluster.lookup-optimize";
 
 /// A key that ends with `*` stands for all that begin so.
@@ -123,6 +123,11 @@ fn may_be_spread(volume: &Volume) -> bool {
     !volume.is_new() && volume.bricks.len() > volume.layout.leaf()
 }
 
+/// The name of the attribute that has a folder's layout.
+pub fn layout_attribute(volume: &Volume) -> &str {
+    in_effect(volume, LAYOUT_ATTRIBUTE).unwrap_or("trusted.glusterfs.dht")
+}
+
 /// The options by which names are hashed, with their defaults.
 const EXPRESSIONS: [(&str, &str); 2] = [(EXTRA_REGEX, "none"), (RSYNC_REGEX, r"^\.(.+)\.[^.]+$")];
 
@@ -191,8 +196,7 @@ pub fn changes_expressions(before: &Volume, after: &Volume) -> bool {
 /// The new name of DHT's attributes, if clients would no longer know the empty files that point to a file's set, and take them for the files.
 /// Facts: xlators/cluster/dht/src/dht-shared.c:833 (v10.3).
 pub fn renamed_attribute<'v>(before: &'v Volume, after: &'v Volume) -> Option<&'v str> {
-    let [old, new] = [before, after]
-        .map(|it| in_effect(it, LAYOUT_ATTRIBUTE).unwrap_or("trusted.glusterfs.dht"));
+    let [old, new] = [before, after].map(layout_attribute);
     (may_be_spread(before) && old != new).then_some(new)
 }
 

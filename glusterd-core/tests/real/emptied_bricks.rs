@@ -27,7 +27,7 @@ fn fill(field: &Field) {
 fn await_listing(field: &Field, lookups: usize, files: usize) {
     assert!(files > 0);
     let seen = "find . -type d -name s | wc -l; find . -type f -name '?' -exec cat {} + | wc -l";
-    // A mount that looks a folder up before the daemon does, and once more, would take its owner away.
+    // A mount that looks a folder up before the daemon does, and once more, could take its owner away.
     field.until("the folders are looked up", SETTLE, |field| {
         let log = |node| field.node(node).read("/var/log/glusterfs/glusterd.log");
         field.all().map(|node| log(node).matches("folders are looked up").count()).sum::<usize>()

@@ -2,6 +2,7 @@
 //! is back.
 
 use super::field::{Backend, Field, Plan, SETTLE};
+use super::former_bricks::with_mounted;
 use super::sandbox::{Kind, STOCK, Sandbox};
 use super::writer::Writer;
 
@@ -735,19 +736,16 @@ fn a_node_that_returns_later_adds_its_limits_and_its_file_system() {
 /// Stock's daemons add their peers to `auth.allow` at `replace-brick`, each other ones.
 #[test]
 fn no_node_is_held_for_the_names_that_stock_adds_to_the_allowed_clients() {
-    let field = Field::pool(Plan::of(Backend::Local, 3), 3);
-    field.must(1, &format!("volume create a replica 3 {}", on_each_node("/srv/b/a")));
-    field.must(1, "volume set a auth.allow 10.*");
-    field.must(1, "volume start a");
-    field.mount("a");
+    let field = with_mounted("volume create v replica 3 node{1,2,3}:/srv/b/v");
+    field.must(1, "volume set v auth.allow 10.*");
     let writer = Writer::begin(&field.client);
     exchange_for_stock(&field);
-    field.must_soon(1, "volume replace-brick a node2:/srv/b/a node2:/srv/b/new commit force");
-    let list = |node| field.node(node).sh("grep ^auth.allow /var/lib/glusterd/vols/a/info").out;
+    field.must_soon(1, "volume replace-brick v node2:/srv/b/v node2:/srv/b/new commit force");
+    let list = |node| field.node(node).sh("grep ^auth.allow /var/lib/glusterd/vols/v/info").out;
     assert_ne!(list(1), list(2));
     exchange_for_ours(&field);
     for node in NODES {
-        field.must_soon(node, &format!("volume set a user.by {node}"));
+        field.must_soon(node, &format!("volume set v user.by {node}"));
     }
     assert!(list(1).contains("=10.*,") && NODES.map(list) == [(); 3].map(|()| list(1)));
     writer.end(&field.client);
